@@ -5,13 +5,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use stentor_config::Config;
+use stentor_config::{Config, Registration};
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
 use crate::inputs::Domain;
+use crate::operations::process::Warning;
 use crate::operations::server::ReloadReport;
 use crate::{Answer, Caller, ControlError};
 
@@ -30,6 +31,12 @@ pub enum Phase {
 pub trait Process: Send + Sync {
     /// The configuration in force.
     fn config(&self) -> Arc<Config>;
+
+    /// The names of the settings that the last reload has found changed, and that need a restart.
+    fn waiting(&self) -> Vec<String>;
+
+    /// The last warnings and errors of the log, the newest first.
+    fn warnings(&self) -> Vec<Warning>;
 
     /// Reads the configuration again, and applies what can change at run time.
     fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>>;
@@ -81,6 +88,15 @@ impl Context {
         let hosts = self.hosts();
         let component = || hosts.components.get(domain).map(|component| component.host.to_string());
         hosts.domains.find(domain).map(|served| served.host.domain.to_string()).or_else(component)
+    }
+
+    /// True if the users of a domain may invite people who then create an account.
+    pub fn do_users_invite(&self, domain: &str) -> bool {
+        let host =
+            self.hosts().domains.host(domain).and_then(|served| self.config().settings_of(served.host));
+        host.is_some_and(|it| {
+            it.users_invite && it.registration != Registration::Off && !it.login.has_provider()
+        })
     }
 
     /// This server as a member.

@@ -29,6 +29,7 @@ pub mod operations;
 pub mod qr;
 mod range;
 mod rates;
+pub mod second_factor;
 mod shares;
 pub mod socket;
 mod submit;
@@ -36,6 +37,7 @@ mod target;
 mod tokens;
 pub mod upgrade;
 
+pub use api::next_of;
 pub use audit::{Deed, Outcome};
 pub use caller::{Caller, Identity, Role};
 pub use context::{Context, Phase, Process};

@@ -46,6 +46,12 @@ pub const GROUPS_OF_INVITATION_MAX: usize = 50;
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
 
+/// Bytes of an account's data that one answer has. The server holds it in memory about three times.
+pub const EXPORT_BYTES_MAX: usize = 64 << 20;
+
+/// Such answers that one member prepares at a time.
+pub const EXPORTS_AT_ONCE: usize = 2;
+
 /// The time limit for the next request, and for writing a reply.
 pub const CONTROL_IDLE: Duration = Duration::from_secs(30);
 
@@ -110,6 +116,18 @@ pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a login to the console lasts: a working day.
 pub const LOGIN_TIME: Duration = Duration::from_secs(12 * 3_600);
 
+/// How long a login to the page of an account lasts. People also use it on computers that they share.
+pub const OWNER_LOGIN_TIME: Duration = Duration::from_secs(3_600);
+
+/// Requests of one account to that page.
+pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
+
+/// Wrong codes of a second factor in a row, after which the next one must wait.
+pub const WRONG_CODES_MAX: u32 = 5;
+
+/// That wait. It doubles with each further wrong code, up to about 17 hours.
+pub const WRONG_CODE_PAUSE: Duration = Duration::from_secs(60);
+
 /// Expired logins that are deleted with each new one.
 pub const EXPIRED_LOGINS_AT_ONCE: usize = 16;
 
@@ -121,6 +139,9 @@ pub const HISTORY_STEPS: usize = 150;
 
 /// Steps between two looks at certificates and disks.
 pub const CONCERN_STEPS: usize = 3;
+
+/// Domains or settings that one concern names.
+pub const CONCERN_NAMES_MAX: usize = 5;
 
 /// How long the overview waits for a member. It must stay live while one hangs.
 pub const REPORT_TIME: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use stentor_logins::LoginSettings;
 use super::auth::{AuthConfig, MECHANISMS, Mechanism};
 use super::rule::{ContactUri, DomainName, File, Flag, Integer, OneOf, Optional, OtherHost, Several};
 use super::setting::{
-    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, join, live, restart,
+    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, Shown, join, live, restart,
 };
 use super::tree::{Node, Value};
 use super::upload::UploadConfig;
@@ -17,7 +17,7 @@ use crate::limits::{CRLS_MAX, HOSTS_MAX};
 /// The people who may create an account over XMPP (XEP-0077).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Registration {
-    /// Nobody; accounts are made with `stentor user add`.
+    /// Nobody; accounts are made with `stentor user create`.
     Off,
     /// People with an invitation (XEP-0445).
     #[default]
@@ -133,7 +133,7 @@ impl Component for HostConfig {
         // Messages that were not stored cannot be stored later.
         restart("keep", &At(|host: &mut Self| &mut host.keep, Flag)),
         restart("archive", &At(|host: &mut Self| &mut host.archive, Flag)),
-        restart(
+        live(
             "archive_days",
             &At(|host: &mut Self| &mut host.archive_days, Integer { min: 0, max: 36_500, unit: "days" }),
         ),
@@ -343,6 +343,18 @@ impl Rule<Vec<HostConfig>> for Hosts {
 
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
         Rule::<HostConfig>::list(&Section, path, reload, list);
+    }
+
+    fn values(
+        &self,
+        path: &str,
+        hosts: &mut Vec<HostConfig>,
+        _: &mut Vec<HostConfig>,
+        list: &mut Vec<Shown>,
+    ) {
+        for host in hosts {
+            Section.values(&join(path, &host.domain), host, &mut HostConfig::default(), list);
+        }
     }
 }
 

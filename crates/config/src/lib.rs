@@ -87,7 +87,7 @@ pub use push_app::PushAppConfig;
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use script::ScriptConfig;
-pub use setting::{Change, Diff, Listed, Reload};
+pub use setting::{Change, Diff, Listed, Reload, Shown};
 pub use stentor_logins::{LoginSettings, ProviderKind};
 pub use stentor_store::Engine;
 pub use store::{ENGINES, MONGODB_STANZA_BYTES_MAX, StoreConfig, StoreEngine, StoreTls};
@@ -275,6 +275,7 @@ impl Config {
         mistakes.extend(cluster::check_files(&config, &root, now));
         mistakes.extend(webhook::check_files(&config, &root));
         mistakes.extend(push_app::check_files(&config, &root));
+        mistakes.extend(config.web.check_logo(root.get("web")));
         mistakes.extend(secrets::check(&config, &root));
         mistakes.extend(login::check_files(&config, &root));
         mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
@@ -331,14 +332,16 @@ impl Config {
 
     /// Returns what a reload does with the differences between the configuration in force and a new one.
     pub fn diff(running: &Self, new: &Self) -> Diff {
-        let compare = |old: &Self| {
+        let compare = |old: &Self, new: &Self| {
             let mut diff = Diff::default();
             Section.compare("", Reload::Live, &mut old.clone(), &mut new.clone(), &mut diff);
             diff
         };
+        let reloaded = running.reloaded(new);
+        let left = compare(&reloaded, new);
         Diff {
-            applied: compare(running).applied,
-            needs_restart: compare(&running.reloaded(new)).needs_restart,
+            applied: compare(running, &reloaded).applied,
+            needs_restart: [left.needs_restart, left.applied].concat(),
         }
     }
 
@@ -357,6 +360,19 @@ impl Config {
     pub fn settings() -> Vec<Listed> {
         let mut list = Vec::new();
         Rule::<Self>::list(&Section, "", Reload::Live, &mut list);
+        list
+    }
+
+    /// All settings with their values. Secrets are in files, of which it has only the names. The query of a URL is left
+    /// out, since it may hold a key.
+    pub fn values(&self) -> Vec<Shown> {
+        let mut list = Vec::new();
+        Section.values("", &mut self.clone(), &mut Self::default(), &mut list);
+        for Shown { value, .. } in list.iter_mut().filter(|shown| shown.value.contains("://")) {
+            if let Some((before, _)) = value.split_once('?') {
+                *value = format!("{before}?…");
+            }
+        }
         list
     }
 
@@ -387,6 +403,7 @@ impl Config {
             &mut self.store.authority,
             &mut self.tls.secret_file,
             &mut self.acme.authority,
+            &mut self.web.logo,
             &mut self.calls.secret_file,
             &mut self.s3.credentials_file,
         ];

@@ -1,7 +1,7 @@
 //! Shows the answer of any operation, by its JSON and its schema.
 
 use serde_json::Value;
-use stentor_admin::{Entry, qr};
+use stentor_admin::{Entry, next_of, qr};
 
 use crate::view::{Cell, Facts, Notice, Page, Share, Table, Tone};
 use crate::words::{self, label};
@@ -26,13 +26,7 @@ pub(crate) fn at<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
 
 /// The value for `after` with which the operation goes on. `None` if it is complete.
 pub(crate) fn rest(entry: &Entry, output: &Value) -> Option<String> {
-    if at(output, &["has_more"]) == false || entry.fields().iter().all(|field| field.name != "after") {
-        return None;
-    }
-    let last = at(output, &["entries"]).as_array().and_then(|entries| entries.last());
-    let of_last = || ["id", "jid", "domain"].into_iter().find_map(|key| last?.get(key));
-    let after = output.get("next").or_else(|| of_last().filter(|_| at(output, &["has_more"]) == true));
-    after.filter(|after| !after.is_null()).map(plain)
+    next_of(output).filter(|_| entry.fields().iter().any(|field| field.name == "after")).map(plain)
 }
 
 /// A link or a token in the answer, with its key. It is shown only once.
@@ -73,7 +67,11 @@ fn add_value(page: &mut Page, title: &str, value: &Value, schema: &Value) {
         parts.partition(|(key, value)| *key == "entries" || is_nested(value));
     let fact = |(key, value)| {
         let help = at(schema, &["properties", key, "description"]).as_str().unwrap_or_default();
-        let help = help.split_inclusive(". ").next().unwrap_or_default().replace('`', "");
+        let help = help
+            .split_inclusive(". ")
+            .find(|_| !help.starts_with("True if"))
+            .unwrap_or_default()
+            .replace('`', "");
         (label(key), cell(key, value).with_note(help))
     };
     if !simple.is_empty() {
@@ -104,6 +102,9 @@ fn table(title: &str, rows: &[Value], schema: &Value) -> Table {
 }
 
 fn cell(key: &str, value: &Value) -> Cell {
+    if let ("time" | "ended" | "expires", Some(time)) = (key, value.as_str()) {
+        return Cell::time(time);
+    }
     Cell::text(match value.as_u64() {
         Some(seconds) if key.ends_with("_seconds") => words::duration(seconds),
         Some(bytes) if key.ends_with("bytes") => words::bytes(bytes),

@@ -13,9 +13,9 @@ use crate::forms::{self, Outcome};
 use crate::frame::{failure, framed, redirect, status_of};
 use crate::limits::{FORM_TIME, LOGIN_BYTES_MAX};
 use crate::login::{self, Login};
-use crate::view::{Notice, Tone};
+use crate::view::{Notice, Page, Tone};
 use crate::visit::{Values, Visit, too_large};
-use crate::{assets, export, pages};
+use crate::{assets, export, pages, second_factor};
 
 /// The cookie that carries the result of a form to the next page.
 const NEWS: &str = "stentor-news";
@@ -43,7 +43,17 @@ async fn guarded(request: HttpRequest, body: web::Payload, context: web::Data<Co
         Ok(visit) => visit,
         Err(error) => return login::refused(&error, ""),
     };
+    let is_enrolment = visit.path == second_factor::PATH;
+    match second_factor::is_due(&context, &login).await {
+        Ok(true) if !is_enrolment && visit.path != "/console/logout" => return redirect(second_factor::PATH),
+        Ok(_) => {}
+        Err(error) => return login::refused(&error, ""),
+    }
     let answer = match *request.method() {
+        Method::GET | Method::POST if is_enrolment => {
+            let body = (request.method() == Method::POST).then_some(body);
+            second_factor::answer(&visit, &context, &login, &request, body).await
+        }
         Method::GET | Method::HEAD => show(&visit, &request).await,
         Method::POST => submit(&visit, &context, login, &request, body).await,
         _ => return HttpResponse::MethodNotAllowed().insert_header((ALLOW, "GET, HEAD, POST")).finish(),
@@ -60,14 +70,22 @@ async fn show(visit: &Visit, request: &HttpRequest) -> Answer<HttpResponse> {
         return Ok(answer(visit, request, forms::show(visit, Entry::named(name)?, is_own).await?));
     }
     if let Some(name) = visit.path.strip_prefix("/console/export/") {
-        return if is_own { export::csv(visit, Entry::named(name)?).await } else { Err(foreign()) };
+        return match name {
+            _ if !is_own => Err(foreign()),
+            "user.export" => export::account(visit, visit.parameter("jid")).await,
+            _ => export::csv(visit, Entry::named(name)?).await,
+        };
     }
-    let mut page = pages::page(visit).await?;
+    Ok(with_news(visit, request, StatusCode::OK, pages::page(visit).await?))
+}
+
+/// The page, with the result of the form that has led to it.
+fn with_news(visit: &Visit, request: &HttpRequest, status: StatusCode, mut page: Page) -> HttpResponse {
     let news = cookie(request, NEWS).and_then(|news| BASE64URL_NOPAD.decode(news.as_bytes()).ok());
-    let Some(news) = news else { return Ok(framed(visit, StatusCode::OK, &page)) };
+    let Some(news) = news else { return framed(visit, status, &page) };
     page.add(Notice::new(Tone::Good, String::from_utf8_lossy(&news)));
     page.blocks.rotate_right(1);
-    Ok(with_cookie(framed(visit, StatusCode::OK, &page), request, NEWS, "", 0))
+    with_cookie(framed(visit, status, &page), request, NEWS, "", 0)
 }
 
 async fn submit(
@@ -95,14 +113,14 @@ async fn submit(
 
 fn answer(visit: &Visit, request: &HttpRequest, outcome: Outcome) -> HttpResponse {
     match outcome {
-        Outcome::Page(status, page) => framed(visit, status, &page),
+        Outcome::Page(status, page) => with_news(visit, request, status, *page),
         Outcome::Done { next, news } => {
             with_cookie(redirect(&next), request, NEWS, &BASE64URL_NOPAD.encode(news.as_bytes()), 60)
         }
     }
 }
 
-fn foreign() -> ControlError {
+pub(crate) fn foreign() -> ControlError {
     ControlError::forbidden(
         "this request comes from another site, or from an earlier login; nothing was done",
     )

@@ -69,3 +69,15 @@ pub const READY_TIME: Duration = Duration::from_secs(2);
 
 /// The size of one script's actions that wait. Beyond it, the oldest are dropped, and count as a failure.
 pub(crate) const SCRIPT_BACKLOG_BYTES_MAX: u64 = 1 << 30;
+
+/// Warnings and errors of the log that stay in memory.
+pub(crate) const WARNINGS_MAX: usize = 200;
+
+/// Characters of the message of such a line, and of its fields.
+pub(crate) const WARNING_CHARS_MAX: usize = 1_000;
+
+/// How long `stentor setup` waits for the certificate. An order takes some seconds.
+pub(crate) const SETUP_TIME: Duration = Duration::from_secs(180);
+
+/// The time between two of its questions.
+pub(crate) const SETUP_PAUSE: Duration = Duration::from_millis(500);

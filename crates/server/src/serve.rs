@@ -116,7 +116,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         let (runtime, services) = (Arc::clone(&runtime), Arc::clone(&services));
         async move { listener.run(&runtime, &services).await }
     })?;
-    let (accepting_web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
+    let for_pages = Arc::default();
+    let (accepting_web, files) =
+        wiring::accept_web(web_ports, &config, slots, &runtime, &services, &for_pages)?;
     accepting.extend(accepting_web);
     if let Some(federation) = &federation {
         accepting.extend(accept(peer_ports, |listener| {
@@ -129,9 +131,13 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let _challenges = wiring::answer_challenges(challenge_ports, &jobs.keystore)?;
     let uploads = files.clone().filter(|_| config.has_uploads());
     accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
-    let connections =
-        Connections { services: Arc::clone(&services), federation: federation.clone(), jobs: jobs.clone() };
     let shares = Arc::new(Shares::new(config.admin.requests_per_second_max));
+    let connections = Connections {
+        services: Arc::clone(&services),
+        federation: federation.clone(),
+        jobs: jobs.clone(),
+        shares: Arc::clone(&shares),
+    };
     let server = Arc::new(Server::new(config, source, logs, connections, cluster.clone(), sender.clone()));
     let context = Context {
         jobs,
@@ -149,6 +155,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
     runtime.shared().on_call(context.receiver());
     wiring::accept_admin(admin_ports, &context)?;
+    for_pages.get_or_init(|| context.clone());
     desk.open(context.clone());
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         http.tell(Running { context, somebody });

@@ -12,6 +12,7 @@ pub mod bulk;
 pub mod certificates;
 pub mod chats;
 pub mod cluster;
+pub mod components;
 pub mod console;
 pub mod contacts;
 pub mod devices;
@@ -29,6 +30,7 @@ pub mod memberships;
 pub mod nodes;
 pub mod overview;
 pub mod password_reset;
+pub mod process;
 pub mod profiles;
 pub mod push;
 pub mod push_apps;
@@ -48,9 +50,12 @@ pub mod tokens;
 pub mod trace;
 pub mod transfer;
 pub mod upgrade;
+pub mod user_count;
+pub mod user_export;
 pub mod user_list;
 pub mod users;
 pub mod webhooks;
+pub mod welcome;
 pub mod whoami;
 
 use crate::Entry;
@@ -83,6 +88,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
     Entry::of::<user_list::Show>(),
+    Entry::of::<user_count::Count>(),
+    Entry::of::<user_export::Export>(),
     Entry::of::<memberships::Rooms>(),
     Entry::of::<memberships::Groups>(),
     Entry::of::<profiles::Show>(),
@@ -115,6 +122,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<devices::List>(),
     Entry::of::<devices::Remove>(),
     Entry::of::<announce::Announce>(),
+    Entry::of::<welcome::Show>(),
+    Entry::of::<welcome::Change>(),
     Entry::of::<trace::Trace>(),
     Entry::of::<reports::List>(),
     Entry::of::<reports::Dismiss>(),
@@ -146,6 +155,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<webhooks::Test>(),
     Entry::of::<push_apps::List>(),
     Entry::of::<push_apps::Test>(),
+    Entry::of::<components::List>(),
     Entry::of::<scripts::List>(),
     Entry::of::<s2s::List>(),
     Entry::of::<s2s::Check>(),
@@ -161,6 +171,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<administrators::Grant>(),
     Entry::of::<administrators::List>(),
     Entry::of::<administrators::Revoke>(),
+    Entry::of::<administrators::Reset>(),
     Entry::of::<audit::List>(),
     Entry::of::<whoami::Whoami>(),
     Entry::of::<cluster::Status>(),
@@ -180,6 +191,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<store::Check>(),
     Entry::of::<server::Status>(),
     Entry::of::<overview::Show>(),
+    Entry::of::<process::Settings>(),
+    Entry::of::<process::Warnings>(),
     Entry::of::<console::Link>(),
     Entry::of::<server::Reload>(),
     Entry::of::<server::Stop>(),
@@ -188,9 +201,9 @@ pub static OPERATIONS: &[Entry] = &[
 /// The help of each group of commands. The program itself has the groups `check`, `cluster` and `script`.
 pub static GROUPS: &[(&str, &str)] = &[
     ("cluster.upgrade", "Show and finish an upgrade, also of a single server"),
-    ("domain", "Add, list, close and remove domains"),
+    ("domain", "Create, list, close and delete domains"),
     ("certificate", "Store, list and renew the certificates of domains"),
-    ("user", "Create, change and list accounts"),
+    ("user", "Create, change, list and delete accounts"),
     ("profile", "Show and change an account's name and picture"),
     ("contact", "List and change an account's contacts"),
     ("block", "List and change the addresses that an account has blocked"),
@@ -199,18 +212,20 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export, search or delete the messages in an account's archive"),
     ("chat", "List an account's chats, with their unread counts"),
-    ("client", "List an account's devices, and revoke their access"),
-    ("invitation", "List and revoke invitations"),
+    ("device", "List an account's devices, and take their access away"),
+    ("invitation", "Create, list and delete invitations"),
+    ("welcome", "Show and change the message that new accounts get"),
     ("report", "List and dismiss the reports of users about spam and abuse"),
     ("file", "List and delete uploaded files"),
     ("space", "Find the accounts and rooms that take the most space"),
-    ("room", "Create, change and list rooms"),
+    ("room", "Create, change, list and delete rooms"),
     ("message", "Send messages without a client"),
     ("stanza", "Send any message or request without a client"),
     ("node", "Create PubSub nodes, subscribe and publish, without a client"),
     ("webhook", "Show the state of the webhooks, and try one"),
     ("push", "List your own apps, and try their push notifications"),
-    ("token", "Create, list and revoke the tokens of the HTTP API"),
+    ("component", "Show the state of bridges and other components"),
+    ("token", "Create, list and delete the tokens of the HTTP API"),
     ("admin", "Give accounts the rights of an administrator"),
     ("s2s", "Show and control the connections with other servers, and block some"),
 ];

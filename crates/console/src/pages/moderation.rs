@@ -26,15 +26,17 @@ pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
         let host = host.unwrap_or_default();
         let guest = name.map_or(format!("any name at {host}"), |name| format!("{name}@{host}"));
         let contact = contact.as_deref().map_or(Cell::text("an administrator"), accounts::link);
-        let revoke = visit.action("Revoke", "invitation.revoke", &[("id", &id)]);
+        let revoke = visit.action("Delete", "invitation.revoke", &[("id", &id)]);
         table.add(vec![Cell::text(guest), contact, Cell::time(&ends)], [revoke]);
     }
     table.pages = visit.pages(next.as_deref());
     let mut page = Page::new(INVITATIONS, "Invitations");
     page.intro = "Those that nobody has used yet. The server does not keep their links.".to_owned();
-    page.set_actions([visit
-        .action("Invite somebody", "invite", &[("host", visit.parameter("domain"))])
-        .map(Link::main)]);
+    let host = [("host", visit.parameter("domain"))];
+    page.set_actions([
+        visit.action("Welcome message", "welcome.change", &host),
+        visit.action("Invite somebody", "invite", &host).map(Link::main),
+    ]);
     page.add(table);
     Ok(page)
 }

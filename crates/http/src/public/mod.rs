@@ -8,6 +8,7 @@ mod chat;
 mod home;
 mod host_meta;
 mod invite;
+mod language;
 mod page;
 mod reset;
 mod routes;
@@ -19,8 +20,10 @@ mod ws;
 
 pub use bosh::{Answering, BoshRequests};
 pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
+pub use language::Language;
+pub use page::{Frame, Operator};
 pub use reset::{ResetLink, Resets};
-pub use site::{Domain, Domains, Site};
+pub use site::{Domain, Domains, Pages, Site};
 pub use uploads::{
     AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, Shares, SlotCheck, UploadPlace,
     UploadSettings, check_bucket,
@@ -170,7 +173,8 @@ async fn service(
     (),
 > {
     let keep_alive = if visit == Visit::Proxied { KeepAlive::Disabled } else { KeepAlive::Timeout(IDLE) };
-    let mut app = App::new().app_data(site).app_data(visit).configure(routes::all);
+    let account = |app: &mut web::ServiceConfig| site.account.iter().for_each(|pages| pages.0(app));
+    let mut app = App::new().app_data(site.clone()).app_data(visit).configure(account).configure(routes::all);
     if let Some(uploads) = uploads {
         app = app.app_data(uploads);
     }

@@ -1,17 +1,18 @@
 //! The public HTTP port: it is bound, and connected with sessions, pages and files.
 
 use std::io;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
+use stentor_admin::Context;
 use stentor_config::{Config, PublicPort, WebConfig};
-use stentor_http::{BoshRequests, Connection, Files, PublicServer, Site, Visit};
+use stentor_http::{BoshRequests, Connection, Files, Operator, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Passed, Port, Security, Services, Web, WebLimits};
 use stentor_runtime::{AnswerRelayed, Runtime};
 use stentor_upload::SlotKey;
 use tokio::task::JoinHandle;
 
-use super::error::ServeError;
+use super::error::{ServeError, unusable};
 use super::invitation_page::invitation_pages;
 use super::ports::{Bound, is_without_ipv6, listen_hint};
 use super::served::Table;
@@ -45,20 +46,24 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> 
     Ok(bound)
 }
 
-/// Accepts connections of browsers. Also returns the uploaded files, if the port is open.
+/// Accepts connections of browsers. Also returns the uploaded files, if the port is open. The page of
+/// accounts works once `context` is set.
 pub(crate) fn accept_web(
     ports: Vec<Bound>,
     config: &Config,
     key: SlotKey,
     runtime: &Arc<Runtime>,
     services: &Arc<Services>,
+    context: &Arc<OnceLock<Context>>,
 ) -> Result<(Vec<JoinHandle<()>>, Option<Files>), ServeError> {
     if ports.is_empty() {
         return Ok((Vec::new(), None));
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
-    let pages = PublicServer::start(site(config, key, bosh, services)?).map_err(ServeError::Http)?;
+    let account = config.web.account.then(|| stentor_console::account_page(Arc::clone(context)));
+    let pages = PublicServer::start(Site { account, ..site(config, key, bosh, services)? })
+        .map_err(ServeError::Http)?;
     let (files, uploaded) = (pages.clone(), pages.files());
     runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
     let pass_on = move |passed: Passed| {
@@ -121,6 +126,12 @@ fn site(
         bosh,
         invitations: invitation_pages(services, config),
         resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
+        account: None,
+        operator: Operator {
+            name: config.web.name.clone(),
+            logo: config.web.read_logo().map_err(|why| unusable(Path::new("web.logo"), why))?,
+            terms: config.web.terms_url.clone(),
+        },
         chat: chat_folder(config),
         uploads: uploads::settings(config, key, &services.administration)?,
     })

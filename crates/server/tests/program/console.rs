@@ -5,11 +5,12 @@ use std::net::{SocketAddr, TcpStream};
 
 use rustix::process::Signal;
 use serde_json::Value;
-use stentor_admin::{Caller, Effect, Identity, OPERATIONS, Role};
+use stentor_admin::second_factor::code;
+use stentor_admin::{Caller, Context, Effect, Identity, OPERATIONS, Role};
 
 use crate::providers;
 use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE};
+use stentor_testkit::client::{Client, DEADLINE, ask};
 use stentor_testkit::mock_service::MockService;
 
 pub(crate) const JULIET: &str = "juliet@example.org";
@@ -29,19 +30,24 @@ pub(crate) struct Login {
 }
 
 #[derive(Debug)]
-struct Answer {
-    status: u16,
-    head: String,
-    body: String,
+pub(crate) struct Answer {
+    pub(crate) status: u16,
+    pub(crate) head: String,
+    pub(crate) body: String,
 }
 
 impl Console {
     pub(crate) fn start() -> Self {
-        let server = Server::start(&[
+        Self::with(&[])
+    }
+
+    pub(crate) fn with(settings: &[(&'static str, &str)]) -> Self {
+        let ports = [
             ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__PROXIES", "['127.0.0.1']"),
-        ]);
+        ];
+        let server = Server::start(&[&ports, settings].concat());
         server.account(JULIET);
         Self::of(server)
     }
@@ -115,7 +121,7 @@ impl Console {
     }
 }
 
-fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> Answer {
+pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> Answer {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     let kind = "Content-Type: application/x-www-form-urlencoded";
@@ -132,7 +138,7 @@ fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> An
     Answer { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
 }
 
-fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
+pub(crate) fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     text.split_once(before)?.1.split(after).next()
 }
 
@@ -159,6 +165,15 @@ fn each_page_needs_a_login_and_its_role() {
         ("reports?domain=example.org", [403, 403]),
         ("domains", [200, 200]),
         ("servers", [200, 403]),
+        ("sessions", [200, 200]),
+        ("space", [200, 200]),
+        ("glance", [403, 403]),
+        ("certificates", [200, 200]),
+        ("ldap", [200, 200]),
+        ("components", [200, 403]),
+        ("webhooks", [200, 403]),
+        ("export/user.export?jid=juliet@example.org", [403, 403]),
+        ("do/contact.list?jid=juliet@example.org", [403, 403]),
         ("tokens", [403, 200]),
         ("audit", [403, 200]),
         ("export/audit", [403, 200]),
@@ -173,7 +188,7 @@ fn each_page_needs_a_login_and_its_role() {
             [expected[0], expected[1], 200],
             "{page}: {answers:?}"
         );
-        assert!(answers[1].status == 403 || !answers[1].body.contains(JULIET), "{page}");
+        assert!(page.contains(JULIET) || !answers[1].body.contains(JULIET), "{page}");
         let policy = "content-security-policy: default-src 'none'; style-src 'self'; script-src 'self';";
         assert!(page.starts_with("export/") || answers[2].head.contains(policy), "{page}");
     }
@@ -280,6 +295,54 @@ fn login_ends_with_its_token_or_role() {
 }
 
 #[test]
+fn second_factor_guards_the_login_until_the_shell_removes_it() {
+    let console = Console::start();
+    let grant = || console.run(&format!("admin grant {JULIET} --role administer"), "");
+    grant();
+    let log_in = |code: &str| {
+        console
+            .log_in("/console/login", &format!("address={JULIET}&password={}&code={code}", encoded(PASSWORD)))
+    };
+    let (login, other, link) = (log_in("").unwrap(), log_in("").unwrap(), console.by_link(""));
+    crate::domains::change_file(&console.server, |text| text + "[admin]\nsecond_factor_required = true\n");
+    console.run("reload", "");
+    for answer in [console.get(&login, "accounts"), console.post(&login, "do/token.create", "name=a")] {
+        assert!(answer.head.contains("location: /console/second-factor"), "{answer:?}");
+    }
+    assert!(console.is_in(&link));
+    let mut client = Client::online(&console.server, address("factor"), &format!("{JULIET}/a"));
+    let command = "<command xmlns='http://jabber.org/protocol/commands' node='http://jabber.org/protocol/admin#add-user'/>";
+    assert!(ask(&mut client, "example.org", "set", command).contains("<forbidden"));
+    client.cut();
+
+    let page = console.get(&login, "second-factor").body;
+    let secret = between(&page, "name=\"secret\" value=\"", "\"").unwrap();
+    // The server takes the code of the next step too, but none twice, and none before a used one.
+    let [first, next] = [0, 30_000].map(|later| code(secret, Context::now() + later).unwrap());
+    let enrol =
+        |code: &str| console.post(&login, "second-factor", &format!("secret={secret}&code={code}")).status;
+    assert_eq!([enrol("12345"), enrol(&first)], [403, 303]);
+    assert!(console.get(&other, "accounts").head.contains("location: /console/login"));
+    assert_eq!(["", &first, &next, &next].map(|code| log_in(code).is_some()), [false, false, true, false]);
+    let form = format!("address={JULIET}&password={}&code=12345", encoded(PASSWORD));
+    let statuses = [(); 5].map(|()| exchange(console.address, "POST /console/login", "", &form).status);
+    assert_eq!(statuses, [403, 403, 403, 403, 429]);
+
+    assert_eq!(console.post(&link, "do/admin.reset", &format!("jid={JULIET}")).status, 403);
+    console.run(&format!("admin reset {JULIET}"), "");
+    crate::domains::change_file(&console.server, |text| text.replace("required = true", "required = false"));
+    console.run("reload", "");
+    let login = log_in("").unwrap();
+    let form = format!("secret={secret}&code={}", code(secret, Context::now()).unwrap());
+    assert_eq!(console.post(&login, "second-factor", &form).status, 303);
+    console.run(&format!("user remove {JULIET}"), "");
+    console.server.account(JULIET);
+    grant();
+    assert!(log_in("").is_some(), "another person does not inherit it");
+    console.stop(&[secret]);
+}
+
+#[test]
 fn provider_checks_logins_to_the_console() {
     let (console, service) = (Console::start(), MockService::start());
     let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 120", service.url);
@@ -321,6 +384,7 @@ fn markup_and_formulas_stay_text() {
         ("room.config", format!("room={ROOM}&settings=roomname%3D%3D{markup}")),
         ("group.create", format!("group=sales@example.org&members={JULIET}&name={markup}")),
         ("token.create", format!("name={markup}")),
+        ("contact.add", format!("jid={JULIET}&contact=romeo&name={markup}")),
     ] {
         let answer = console.post(&login, &format!("do/{operation}"), &form);
         assert!(answer.status < 400, "{answer:?}");
@@ -334,6 +398,10 @@ fn markup_and_formulas_stay_text() {
         format!("accounts?show={markup}"),
         format!("rooms?show={ROOM}"),
         format!("do/room.show?room={ROOM}"),
+        format!("do/room.config?room={ROOM}"),
+        format!("do/contact.list?jid={JULIET}"),
+        format!("audit?by={markup}"),
+        "sessions".to_owned(),
         format!("do/user.disable?reason={markup}"),
         format!("do/{markup}"),
         "groups".to_owned(),
@@ -354,6 +422,48 @@ fn markup_and_formulas_stay_text() {
     let rooms = console.get(&login, "export/room.list").body;
     assert!(rooms.contains(&format!("\"{ROOM}\",\"'=\"\"><img src=x>\"\n")), "{rooms}");
     client.cut();
+    console.stop(&[]);
+}
+
+#[test]
+fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
+    let console = Console::start();
+    let (login, stranger) = (console.by_link(""), console.by_link("--domain example.net"));
+    for (login, operation, form) in [
+        (&login, "user.add", "jid=john.doe&password=a+long+password"),
+        (&login, "user.add", "jid=mercutio&_domain=example.net&password=a+long+password"),
+        (&stranger, "user.add", "jid=tybalt&password=a+long+password"),
+        (&login, "room.create", "room=lounge&owner=juliet"),
+        (
+            &login,
+            "room.config",
+            "room=lounge&membersonly=false&membersonly=true&publicroom=false&persistentroom=true",
+        ),
+        (&login, "group.create", "group=sales&members=&members=juliet@example.org&members=john.doe%0D%0A"),
+    ] {
+        let answer = console.post(login, &format!("do/{operation}"), form);
+        assert!(answer.status < 400, "{form}: {answer:?}");
+    }
+    assert_eq!(
+        console.server.told(&["group", "show", "sales@example.org"])["members"][0]["jid"],
+        "john.doe@example.org"
+    );
+    let form = console.get(&login, "do/room.config?room=lounge@rooms.example.org").body;
+    assert!(form.contains(" checked>Only members may enter") && !form.contains(" checked>Listed"), "{form}");
+    let deeds = console.server.told(&["audit", "--operation", "room.config"]);
+    assert!(!deeds[0]["detail"].as_str().unwrap().contains("persistentroom"), "{deeds}");
+    for page in ["do/group.create", "do/group.create?_domain=example.org", "do/trace?host=example.org"] {
+        let form = console.get(&stranger, page).body;
+        assert!(
+            !form.contains(JULIET)
+                && (page.contains('?')
+                    || form.contains("mercutio@example.net") && form.contains("tybalt@example.net")),
+            "{form}"
+        );
+    }
+    let link = format!("GET /console/export/user.export?jid={JULIET}");
+    let foreign = format!("Sec-Fetch-Site: cross-site\r\nCookie: {}\r\n", login.cookie);
+    assert_eq!(exchange(console.address, &link, &foreign, "").status, 403);
     console.stop(&[]);
 }
 
@@ -437,6 +547,48 @@ fn token_outlasts_the_link_that_created_it() {
             .lines()
             .any(|line| line.contains("backend") && line.ends_with("never"))
     );
+    console.stop(&[]);
+}
+
+#[test]
+fn pages_follow_the_browser_and_show_the_operator() {
+    let logo = tempfile::Builder::new().suffix(".svg").tempfile().unwrap();
+    std::fs::write(&logo, "<svg/>").unwrap();
+    let console = Console::with(&[
+        ("STENTOR__WEB__NAME", "<Verona>"),
+        ("STENTOR__WEB__LOGO", logo.path().to_str().unwrap()),
+        ("STENTOR__WEB__TERMS_URL", "https://example.org/terms"),
+    ]);
+    let (reset, invitation) = (console.link(&format!("user reset {JULIET}")), console.link("invite"));
+    let page = |request: String, language: &str, form: &str| {
+        exchange(console.server.web.unwrap(), &request, &format!("Accept-Language: {language}\r\n"), form)
+            .body
+    };
+    let arabic = page(format!("GET {invitation}"), "ar-EG", "");
+    for part in [
+        "lang=\"ar\" dir=\"rtl\"",
+        "أنشئ حسابك",
+        "&lt;Verona&gt;",
+        "image/svg+xml;base64,PHN2Zy8+",
+        "href=\"https://example.org/terms\"",
+    ] {
+        assert!(arabic.contains(part), "{part}: {arabic}");
+    }
+    for (link, username, password, expected) in [
+        (&invitation, "juliet", "a+long+password", "ist vergeben"),
+        (&invitation, "a+b", "a+long+password", "etwa ein Leerzeichen"),
+        (&invitation, "", "a+long+password", "sind nötig"),
+        (&invitation, "romeo", "a+long+password%07", "Das Passwort ist zu lang oder"),
+        (&invitation, "romeo", "short", "braucht mindestens 10 Zeichen"),
+        (&reset, "", "short", "braucht mindestens 10 Zeichen"),
+    ] {
+        let form = format!("username={username}&password={password}&repeated={password}");
+        let refusal = page(format!("POST {link}"), "de", &form);
+        assert!(refusal.contains(expected), "{form}: {refusal}");
+    }
+    drop(logo);
+    let refused = String::from_utf8(console.server.command(&["reload"]).stderr).unwrap();
+    assert!(refused.contains("web.logo: ") && refused.contains("cannot be read"), "{refused}");
     console.stop(&[]);
 }
 

@@ -2,11 +2,15 @@
 
 mod accounts;
 mod chats;
+mod export;
+mod glance;
 mod history;
 mod limits;
 mod nodes;
 mod rights;
 mod sending;
+mod shapes;
+mod standard;
 mod tenants;
 
 use std::io::{BufRead, BufReader, Read, Write};
