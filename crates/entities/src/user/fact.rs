@@ -72,6 +72,8 @@ pub(crate) enum Fact<'a> {
     Reported(&'a Report),
     /// A listener has made an event of a change.
     Announced(&'a Change<'a>),
+    /// A second run of an import replaces all nodes, the private storage and the vCard. They have these records.
+    NodesReplaced(&'a [(String, String)]),
     /// A portion of an import has no further pieces.
     PortionEnds,
     /// An event was handled. With `is_gathering`, sessions of the previous user may still attach.

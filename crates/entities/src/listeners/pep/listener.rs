@@ -58,6 +58,7 @@ impl Listener for Pep {
             Fact::Approved(contact) => account.welcome_contact(contact),
             Fact::Answered(Some(client), answer) => _ = account.client_answered(client, answer),
             Fact::Answered(None, answer) => account.contact_answered(answer),
+            Fact::NodesReplaced(records) => account.clear_nodes(records),
             Fact::PortionEnds => account.store_imported_node(),
             Fact::EventEnds { .. } => account.tell_nodes(),
             Fact::Retiring if !account.is_idle() => {

@@ -2,11 +2,12 @@
 
 use super::Nodes;
 use super::xep_0049_private_storage as private;
-use super::{NODES_MAX, Usage, defaults, rights, xep_0054_vcard as vcard};
+use super::{NODES_MAX, Usage, defaults, rights, xep_0054_vcard as vcard, xep_0398_avatars as avatars};
 use crate::pubsub::model::item::{self, ITEMS, NODES};
 use crate::pubsub::model::transfer::{exported_item, in_words, read_affiliation};
 use crate::pubsub::model::{Affiliation, Config, Home, NAME_MAX, Node};
 use crate::transfer::{Stage, invalid_address};
+use stentor_engine::Collection;
 use stentor_transfer::Piece;
 use stentor_xmpp::Jid;
 
@@ -15,8 +16,20 @@ pub(crate) const EXPORTED_NODES: Stage =
     Stage::Records(NODES, |record| Some(Node::parse(&record.value)?.exported(&record.key)));
 /// The items of all nodes.
 pub(crate) const EXPORTED_ITEMS: Stage = Stage::Records(ITEMS, |record| exported_item(Home::Account, record));
+/// The collections that an import fills.
+pub(crate) const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, vcard::CARDS];
 
 impl Nodes<'_> {
+    /// Deletes all records of these collections. Each is named with its collection.
+    pub(super) fn clear_nodes(&mut self, records: &[(String, String)]) {
+        for collection in IMPORTED_COLLECTIONS {
+            let own = records.iter().filter(|(name, _)| name == collection.0);
+            own.for_each(|(_, key)| self.out.delete(collection, &**key));
+        }
+        self.use_nodes(Usage::default());
+        avatars::note_avatar(self, None);
+    }
+
     /// Stores an imported piece of a node, of private storage, or of the vCard. Returns false for other pieces.
     pub(crate) fn import_personal(&mut self, piece: &Piece, notes: &mut Vec<String>) -> Result<bool, String> {
         match piece {

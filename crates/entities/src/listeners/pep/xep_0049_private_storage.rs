@@ -24,7 +24,7 @@ pub(super) const FEATURE: Feature = Feature {
 /// The namespace of its requests.
 pub(crate) const NAMESPACE: &str = ns::PRIVATE;
 /// One record for each element.
-const PRIVATE: Collection = Collection("private");
+pub(super) const PRIVATE: Collection = Collection("private");
 /// Elements of one account. Clients use only a few.
 const ELEMENTS_MAX: usize = 256;
 /// Bytes of all elements. The store reads all of them before it adds one.

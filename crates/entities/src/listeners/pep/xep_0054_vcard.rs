@@ -27,7 +27,7 @@ pub(super) const FEATURE: Feature = Feature {
     ..Feature::named("XEP-0054", "vcard-temp", "1.3.0")
 };
 
-const CARDS: Collection = Collection("vcard");
+pub(super) const CARDS: Collection = Collection("vcard");
 /// The record with the card.
 const CARD: &str = "vcard-temp";
 /// The record that exists if a client has written a vCard4 since. The card then only has what a vCard4 cannot express.
