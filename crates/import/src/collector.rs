@@ -1,10 +1,11 @@
 //! Takes the pieces of all readers. It brings older forms of data into the one that the server stores, and notes what
 //! does not come.
 
+use crate::earlier::{Earlier, Memory};
 use crate::error::Result;
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::Report;
-use crate::spool::{Placing, Spool, json_of, owner_key, rank};
+use crate::spool::{Placing, Spool, hash_of, json_of, owner_key, rank};
 use crate::xml::{self, CLIENT, INVALID, STANZA_IDS, text_of};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -15,6 +16,7 @@ use sha1::{Digest, Sha1};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::SystemTime;
 use stentor_transfer::{Credentials, Item, Keys, Message, Owner, Piece};
 use stentor_xml::{Element, ElementBuilder, Node};
 
@@ -32,20 +34,40 @@ pub(crate) struct Collector<'a> {
     /// The owner and the position of the last message that came in the order of its archive.
     last: RefCell<Option<(Owner, u64)>>,
     progress: &'a dyn Fn(u64),
+    memory: Memory<'a>,
     /// True if the server cannot take last logouts yet.
     pub skips_logouts: bool,
+    /// Set if there is only one source: the time up to which the changes of its files count as finished.
+    pub settled: Option<SystemTime>,
 }
 
 impl<'a> Collector<'a> {
     /// `progress` gets the number of pieces so far.
-    pub(crate) fn new(progress: &'a dyn Fn(u64)) -> Result<Self> {
+    pub(crate) fn new(progress: &'a dyn Fn(u64), earlier: Option<&'a dyn Earlier>) -> Result<Self> {
         Ok(Self {
             spool: Spool::new()?,
             report: RefCell::default(),
             last: RefCell::default(),
             progress,
+            memory: Memory::new(earlier),
             skips_logouts: false,
+            settled: None,
         })
+    }
+
+    /// The time before which an earlier run has brought all archived messages of an owner. Zero for a new owner.
+    pub(crate) fn since(&self, owner: &Owner) -> Result<u64> {
+        self.memory.since(owner, &self.spool)
+    }
+
+    /// See [`Memory::skips`].
+    pub(crate) fn skips(&self, owner: &Owner, fingerprint: u64) -> Result<bool> {
+        self.memory.skips(owner, fingerprint, &self.spool)
+    }
+
+    /// True if an earlier run has brought an owner of the domains so far.
+    pub(crate) fn is_second_run(&self) -> bool {
+        self.memory.has_owners.get()
     }
 
     /// Notes a thing that does not come. This never fails.
@@ -72,6 +94,7 @@ impl<'a> Collector<'a> {
             Piece::LastLogout { .. } if self.skips_logouts => {
                 self.leave_out(owner, "last logouts: they need `stentor cluster upgrade finish`")
             }
+            Piece::Message(it) if !it.is_waiting && (1..self.since(owner)?).contains(&it.at) => Ok(()),
             Piece::Private(xml) => self.private(owner, &xml),
             Piece::Card(xml) if is_account => self.card(owner, &xml),
             // The server makes this node from the bookmarks.
@@ -88,7 +111,8 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn put(&self, owner: &Owner, piece: Piece, placing: Placing<'_>) -> Result {
+    fn put(&self, owner: &Owner, piece: Piece, placing: Placing) -> Result {
+        self.memory.meet(owner, &self.spool)?;
         let (json, kind) = (json_of(&piece), Report::kind(owner, &piece));
         if matches!(piece, Piece::Message(Message { at: 0, .. })) {
             self.change(
@@ -123,12 +147,12 @@ impl<'a> Collector<'a> {
         };
         let account = owner.to_string();
         let is_own = |id: &Node<'_>| id.is("stanza-id", STANZA_IDS) && id.attribute("by") == Some(&account);
-        let archive_id = message.children().find(is_own).and_then(|id| id.attribute("id"));
+        let id = message.children().find(is_own).and_then(|id| id.attribute("id")).map(Into::into);
         let at = at.or_else(|| xml::delayed_since(&message, owner.domain())).unwrap_or(0);
         // Without a time it gets that of the import, so it comes last.
         let position = if at == 0 { u64::MAX >> 1 } else { at.saturating_mul(1_000) };
-        let piece = Piece::Message(Message { at, xml, is_waiting: true, ..Message::default() });
-        self.put(owner, piece, Placing { position, archive_id, is_derived: false })
+        let piece = Piece::Message(Message { id, at, xml, is_waiting: true, ..Message::default() });
+        self.put(owner, piece, Placing { position, is_derived: false })
     }
 
     /// Adds keys for SCRAM. Their length tells the hash function, which exports omit or mislabel.
@@ -220,20 +244,24 @@ impl<'a> Collector<'a> {
 
     /// Remembers a value under a key, for rows that name each other.
     pub(crate) fn note(&self, key: &str, value: &impl Serialize) -> Result {
-        self.spool.database.execute("INSERT OR REPLACE INTO notes VALUES (?, ?)", [key, &json_of(value)])?;
+        let mut insert = self.spool.database.prepare_cached("INSERT OR REPLACE INTO notes VALUES (?, ?)")?;
+        insert.execute([key, &json_of(value)])?;
         Ok(())
     }
 
     /// The value that was remembered.
     pub(crate) fn noted<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
-        let json =
-            self.spool.database.query_row("SELECT json FROM notes WHERE key = ?", [key], |row| row.get(0));
+        let mut select = self.spool.database.prepare_cached("SELECT json FROM notes WHERE key = ?")?;
+        let json = select.query_row([key], |row| row.get(0));
         Ok(json.optional()?.and_then(|json: String| serde_json::from_str(&json).ok()))
     }
 
     /// Keeps a value until [`Collector::each_deferred`], because the row that it names may come later.
     pub(crate) fn defer(&self, key: &str, value: &impl Serialize) -> Result {
-        self.spool.database.execute("INSERT INTO later VALUES (?, ?)", [key, &json_of(value)])?;
+        self.spool
+            .database
+            .prepare_cached("INSERT INTO later VALUES (?, ?)")?
+            .execute([key, &json_of(value)])?;
         Ok(())
     }
 
@@ -257,37 +285,45 @@ impl<'a> Collector<'a> {
         Ok(())
     }
 
-    /// Removes what all sources together have shown to be needless or without an owner.
-    pub(crate) fn finish(self) -> Result<(Spool, Report)> {
+    /// Removes what all sources together have shown to be needless or without an owner. `origin` names them.
+    pub(crate) fn finish(mut self, origin: &str) -> Result<(Spool, Report)> {
+        // The rooms of a host may come from a server of their own, whose run must not remove the accounts.
+        let has_accounts = matches!(self.spool.owner_after(None)?, Some(Owner::Account(_)));
+        self.spool.origin = hash_of(&format!("{origin} {has_accounts}"));
         let database = &self.spool.database;
+        let [data, files, own_avatar, settings] = [
+            format!("rank NOT IN ({}, {})", rank::LAST_LOGOUT, rank::FILES),
+            format!("rank = {}", rank::FILES),
+            format!(
+                "rank = {} AND node = '{AVATAR_METADATA}' AND part = {} AND NOT is_derived",
+                rank::NODES,
+                rank::ITEMS
+            ),
+            format!("rank = {} AND part = 0", rank::NODES),
+        ]
+        .map(|condition| format!("SELECT 1 FROM pieces WHERE owner = ? AND {condition}"));
         let mut owner = None;
         while let Some(next) = self.spool.owner_after(owner.as_ref())? {
             let key = owner_key(&next);
-            let has = |condition: &str| {
-                let sql = format!("SELECT EXISTS (SELECT 1 FROM pieces WHERE owner = ? AND {condition})");
-                database.query_row(&sql, [&key], |row| row.get::<_, bool>(0))
-            };
-            let own_avatar =
-                format!("rank = {} AND node = '{AVATAR_METADATA}' AND part = {}", rank::NODES, rank::ITEMS);
+            let has = |sql: &str| database.prepare_cached(sql)?.exists([&key]);
             let reason = match next {
-                Owner::Account(_)
-                    if !has(&format!("rank NOT IN ({}, {})", rank::LAST_LOGOUT, rank::FILES))? =>
-                {
-                    match has(&format!("rank = {}", rank::FILES))? {
-                        true => "files: their owner has no account",
-                        false => "last logouts: there is no such account",
-                    }
-                }
-                Owner::Account(_) if has(&format!("{own_avatar} AND NOT is_derived"))? => {
+                Owner::Account(_) if !has(&data)? => match has(&files)? {
+                    true => "files: their owner has no account",
+                    false => "last logouts: there is no such account",
+                },
+                Owner::Account(_) if has(&own_avatar)? => {
                     let sql =
                         "DELETE FROM pieces WHERE owner = ? AND rank = ? AND node IN (?, ?) AND is_derived";
-                    database.execute(sql, params![key, rank::NODES, AVATAR_DATA, AVATAR_METADATA])?;
+                    database.prepare_cached(sql)?.execute(params![
+                        key,
+                        rank::NODES,
+                        AVATAR_DATA,
+                        AVATAR_METADATA
+                    ])?;
                     ""
                 }
                 // With default settings, everybody could read it.
-                Owner::Room(_) | Owner::Node { .. }
-                    if !has(&format!("rank = {} AND part = 0", rank::NODES))? =>
-                {
+                Owner::Room(_) | Owner::Node { .. } if !has(&settings)? => {
                     "the messages or items of a room or node that does not exist any more"
                 }
                 _ => "",
@@ -298,6 +334,7 @@ impl<'a> Collector<'a> {
             }
             owner = Some(next);
         }
+        self.spool.note_absent()?;
         Ok((self.spool, self.report.into_inner()))
     }
 }

@@ -31,9 +31,11 @@ pub(crate) struct Input<R> {
     source: R,
     buffer: Vec<u8>,
     at: usize,
+    /// True once the source has ended.
+    is_over: bool,
     line: u64,
     /// The bytes and the parts of the current value.
-    bytes: usize,
+    pub bytes: usize,
     values: usize,
     /// The byte that starts a comment, and how often it stands there.
     comment: (u8, usize),
@@ -41,7 +43,7 @@ pub(crate) struct Input<R> {
 
 impl<R: Read> Input<R> {
     pub(crate) fn new(source: R, comment: (u8, usize)) -> Self {
-        Self { source, buffer: Vec::new(), at: 0, line: 1, bytes: 0, values: 0, comment }
+        Self { source, buffer: Vec::new(), at: 0, is_over: false, line: 1, bytes: 0, values: 0, comment }
     }
 
     /// A value on the first level begins. The limits count from here.
@@ -60,16 +62,35 @@ impl<R: Read> Input<R> {
     }
 
     /// The byte that is so many bytes ahead. `None` behind the end.
+    #[inline]
     pub(crate) fn peek(&mut self, ahead: usize) -> Parsed<Option<u8>> {
-        if self.at + ahead >= self.buffer.len() {
-            self.buffer.drain(..self.at);
-            self.at = 0;
-            self.source.by_ref().take(BUFFER_BYTES as u64).read_to_end(&mut self.buffer)?;
+        if self.at + ahead >= self.buffer.len() && !self.is_over {
+            self.fill()?;
         }
         Ok(self.buffer.get(self.at + ahead).copied())
     }
 
+    #[cold]
+    fn fill(&mut self) -> io::Result<()> {
+        self.buffer.drain(..self.at);
+        self.at = 0;
+        self.buffer.reserve(BUFFER_BYTES);
+        self.is_over =
+            self.source.by_ref().take(BUFFER_BYTES as u64).read_to_end(&mut self.buffer)? < BUFFER_BYTES;
+        Ok(())
+    }
+
+    /// Takes those of the next bytes that are wanted, within a line and without reading. The next [`Input::take`] checks
+    /// the limit.
+    pub(crate) fn take_run(&mut self, is_wanted: impl Fn(u8) -> bool) -> &[u8] {
+        let rest = self.buffer.get(self.at..).unwrap_or_default();
+        let length = rest.iter().position(|byte| *byte == b'\n' || !is_wanted(*byte)).unwrap_or(rest.len());
+        (self.at, self.bytes) = (self.at + length, self.bytes + length);
+        rest.get(..length).unwrap_or_default()
+    }
+
     /// Takes the next byte, which must be there.
+    #[inline]
     pub(crate) fn take(&mut self) -> Parsed<u8> {
         let Some(byte) = self.peek(0)? else { return Err(SyntaxError::Cut(self.line)) };
         (self.at, self.bytes, self.line) =

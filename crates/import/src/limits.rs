@@ -1,5 +1,7 @@
 //! The limits of this crate, with their reasons.
 
+use std::time::Duration;
+
 /// Bytes of one Lua value, Erlang term or XML element. The largest are rosters and rooms, which are one value each.
 pub(crate) const VALUE_BYTES_MAX: usize = 16 << 20;
 /// Values within one value. Each takes some dozen bytes of memory, however short its text is.
@@ -26,3 +28,17 @@ pub(crate) const GROUP_NAME_BYTES_MAX: usize = 256;
 pub(crate) const NAMES_MAX: usize = 1_000;
 /// Reasons in the report. Some have a name from the source in their text.
 pub(crate) const REASONS_MAX: usize = 500;
+
+/// Milliseconds before an owner's last message from which a second run reads again. Servers store messages a little out
+/// of the order of their times.
+pub(crate) const OVERLAP: u64 = 5 * 60_000;
+/// Rounds of PBKDF2 for the digest of a clear password. The server stores it, so it must be as hard to reverse as keys.
+pub(crate) const PASSWORD_ROUNDS: u32 = 4_096;
+/// Owners whose newer messages one statement selects. SQLite allows 500.
+pub(crate) const SELECTS_MAX: usize = 200;
+/// Files of Prosody's folder whose names wait in memory to be read.
+pub(crate) const FILES_LISTED_MAX: usize = 4_000;
+/// Bytes of files whose values pass from the thread that parses them at once. Up to four such batches exist.
+pub(crate) const BATCH_BYTES: usize = 128 << 10;
+/// The age from which the time of a file shows each further change. Some file systems count in steps of two seconds.
+pub(crate) const SETTLING: Duration = Duration::from_secs(3);

@@ -1,6 +1,7 @@
 //! The Lua literals in which Prosody stores data. Nothing is run: a name other than a constant is an error.
 
 use crate::input::{Input, Parsed};
+use std::borrow::Cow;
 use std::io::Read;
 
 pub use crate::input::SyntaxError;
@@ -48,8 +49,13 @@ impl Value {
 
     /// Those of them whose keys are strings. Bytes that are not UTF-8 are replaced, so that no entry disappears.
     pub fn named(&self) -> impl Iterator<Item = (String, &Self)> {
+        self.keyed().map(|(key, value)| (key.into_owned(), value))
+    }
+
+    /// The same without a copy of each key.
+    pub(crate) fn keyed(&self) -> impl Iterator<Item = (Cow<'_, str>, &Self)> {
         self.pairs().iter().filter_map(|(key, value)| match key {
-            Self::Text(key) => Some((String::from_utf8_lossy(key).into_owned(), value)),
+            Self::Text(key) => Some((String::from_utf8_lossy(key), value)),
             _ => None,
         })
     }
@@ -96,6 +102,11 @@ impl<R: Read> Reader<R> {
         };
         self.0.accept(b';')?;
         Ok(Some(value))
+    }
+
+    /// The bytes of the last statement.
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.bytes
     }
 
     fn word(&mut self) -> Parsed<String> {
@@ -174,6 +185,7 @@ impl<R: Read> Reader<R> {
     fn string(&mut self) -> Parsed<Value> {
         let (quote, mut bytes) = (self.0.take()?, Vec::new());
         loop {
+            bytes.extend_from_slice(self.0.take_run(|byte| byte != quote && byte != b'\\'));
             match self.0.take()? {
                 b'\\' => bytes.push(self.escaped()?),
                 byte if byte == quote => return Ok(Value::Text(bytes)),

@@ -52,6 +52,14 @@ impl Report {
         if *count == 0 { Ok(()) } else { Err(Error::unreadable("damaged files", reason)) }
     }
 
+    /// Sorts the names of each finding, which several threads have noted.
+    pub fn sort(&mut self) {
+        for Finding { names, .. } in self.left_out.values_mut().chain(self.changed.values_mut()) {
+            names.sort();
+            names.dedup();
+        }
+    }
+
     /// Notes a thing that does not come.
     pub fn leave_out(&mut self, name: impl ToString, reason: &str) {
         add(&mut self.left_out, name, reason);

@@ -2,11 +2,14 @@
 
 use crate::collector::Collector;
 use crate::error::{Error, Result};
+use crate::limits::SETTLING;
 use crate::sql::{Database, Sqlite};
-use crate::{Report, Spool, ejabberd, prosody, xep_0227};
+use crate::{Earlier, Report, Spool, ejabberd, prosody, xep_0227};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// The data of a server.
 pub enum Source {
@@ -40,6 +43,19 @@ enum Kind {
 }
 
 impl Kind {
+    /// The name by which a second run knows a source again. A server's own data is always whole, so a copy will do.
+    /// XML may have any part of a domain, so there the path counts. Owners store a hash of these names.
+    fn origin(self, path: &Path) -> String {
+        match self {
+            Self::ProsodyFolder => "prosody-folder".to_owned(),
+            Self::ProsodySql => "prosody-sql".to_owned(),
+            Self::ProsodyGroups => "prosody-groups".to_owned(),
+            Self::EjabberdDump => "ejabberd-dump".to_owned(),
+            Self::EjabberdSql => "ejabberd-sql".to_owned(),
+            Self::Xep0227 | Self::Export => path.display().to_string(),
+        }
+    }
+
     /// Its name, and the data that it never holds.
     fn description(self) -> &'static str {
         match self {
@@ -72,17 +88,26 @@ impl Kind {
     }
 }
 
-/// Reads all sources into one spool. `progress` gets the number of pieces so far.
+/// Reads all sources into one spool. With `earlier`, it skips the archived messages that the server has. `progress`
+/// gets the number of pieces so far.
 ///
 /// # Errors
 /// A source is of an unknown kind, cut, damaged or empty, or cannot be read. The damaged files of a folder are no error
 /// here, so that one run finds all of them: call [`Report::check_damage`].
-pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> Result<(Spool, Report)> {
-    let mut collector = Collector::new(progress)?;
+pub fn read(
+    sources: Vec<Source>,
+    options: &Options,
+    earlier: Option<&dyn Earlier>,
+    progress: &dyn Fn(u64),
+) -> Result<(Spool, Report)> {
+    let mut collector = Collector::new(progress, earlier)?;
     collector.skips_logouts = options.skips_logouts;
-    let mut has_files = false;
+    // With several sources, each has only a part of an account.
+    collector.settled = SystemTime::now().checked_sub(SETTLING).filter(|_| sources.len() == 1);
+    let (mut has_files, mut origin) = (false, BTreeSet::new());
     for source in sources {
         let before = collector.spool.added();
+        let path = if let Source::Path(path) = &source { path.canonicalize().ok() } else { None };
         let (place, kind) = match source {
             Source::Path(path) => (path.display().to_string(), read_path(&path, options, &collector)?),
             Source::Database(mut database) => {
@@ -101,6 +126,7 @@ pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> 
                 format!("it is empty: it has no account, room or node{hint}"),
             ));
         }
+        origin.insert(kind.origin(&path.unwrap_or_default()));
         has_files |= matches!(kind, Kind::ProsodyFolder | Kind::ProsodySql);
         collector.report.borrow_mut().sources.push(format!("{place}: {}", kind.description()));
     }
@@ -109,7 +135,7 @@ pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> 
         Some(folder) => ejabberd::read_uploads(folder, &collector)?,
         None => {}
     }
-    collector.finish()
+    collector.finish(&Vec::from_iter(origin).join(" "))
 }
 
 /// The paths in a folder, in the order of their names.
@@ -117,7 +143,7 @@ pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
     let paths =
         std::fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = paths.map_err(Error::of_file(folder))?;
-    paths.sort();
+    paths.sort_unstable_by(|one, other| one.as_os_str().cmp(other.as_os_str()));
     Ok(paths)
 }
 
@@ -155,7 +181,7 @@ fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Resul
         }
         _ => refuse(
             "this is no data folder or SQLite file of Prosody, no dump of ejabberd, and no XEP-0227. For a database, \
-             give its postgresql:// URL, and not a file of SQL statements",
+             give its postgresql:// or mysql:// URL, and not a file of SQL statements",
         ),
     }
 }

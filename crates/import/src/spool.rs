@@ -2,27 +2,33 @@
 //! since that has no name.
 
 use crate::error::{Error, Result};
-use crate::limits::{PORTION_BYTES, PORTION_PIECES_MAX};
 use rusqlite::{Connection, OptionalExtension, params};
 use siphasher::sip::SipHasher13;
 use std::cell::Cell;
 use std::ops::RangeInclusive;
-use stentor_transfer::{Owner, Piece, Portion};
+use stentor_transfer::{Kind, Owner, Piece};
 
 /// The places of some kinds of pieces within their owner. `Portion` explains the order.
 pub(crate) mod rank {
     pub(crate) const LAST_LOGOUT: u8 = 0;
     pub(crate) const NODES: u8 = 7;
     pub(crate) const MESSAGES: u8 = 10;
+    pub(crate) const LAST: u8 = 15;
     pub(crate) const FILES: u8 = 16;
+    /// The only row of an owner that an earlier run has brought, and that the sources no longer have.
+    pub(crate) const ABSENT: u8 = 17;
+    /// The row of an account that was not read, because its fingerprint is that of an earlier run.
+    pub(crate) const UNCHANGED: u8 = 18;
     /// The place of items within their node.
     pub(crate) const ITEMS: u8 = 3;
 }
 
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA temp_store = FILE; PRAGMA cache_size = -8192;
-    CREATE TABLE pieces (owner, rank, node, part, key, position, tie, is_derived, hash, json,
+    CREATE TABLE pieces (owner, rank, node, part, key, position, tie, is_derived, hash, archived_at, is_waiting, json,
         UNIQUE (owner, rank, node, part, key));
+    CREATE TABLE known (owner PRIMARY KEY, origin, since, fingerprint, json) WITHOUT ROWID;
+    CREATE TABLE fingerprints (owner PRIMARY KEY, hash) WITHOUT ROWID;
     CREATE TABLE notes (key PRIMARY KEY, json) WITHOUT ROWID;
     CREATE TABLE later (key, json);
     BEGIN";
@@ -31,16 +37,16 @@ const SCHEMA: &str = "
 #[derive(Debug)]
 pub struct Spool {
     pub(crate) database: Connection,
-    added: Cell<i64>,
+    pub(crate) added: Cell<i64>,
+    /// See [`stentor_transfer::Contents::origin`].
+    pub(crate) origin: u64,
 }
 
 /// How a piece is put into the spool.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Placing<'a> {
+pub(crate) struct Placing {
     /// Orders messages and items. Those with the same position stay in the order of their arrival.
     pub position: u64,
-    /// The id in the archive of a waiting message.
-    pub archive_id: Option<&'a str>,
     /// True if the piece was made from an older form of the data. It yields to one that the source has itself.
     pub is_derived: bool,
 }
@@ -67,9 +73,36 @@ fn place<'a>(owner: &Owner, piece: &'a Piece) -> (u8, &'a str, u8, Option<String
         Piece::Subject { .. } => (11, "", 0, single),
         Piece::Disabled { .. } => (13, "", 0, single),
         Piece::RemovedName(name) => (14, "", 0, Some(name.clone())),
-        Piece::Credentials(_) | Piece::OccupantKey(_) | Piece::Group(_) => (15, "", 0, single),
+        Piece::Credentials(_) | Piece::OccupantKey(_) | Piece::Group(_) => (rank::LAST, "", 0, single),
         Piece::File { slot, .. } => (rank::FILES, "", 0, Some(slot.clone())),
     }
+}
+
+/// The kind of the pieces with this rank.
+pub(crate) fn kind_of(rank: u8) -> Kind {
+    match rank {
+        rank::LAST_LOGOUT => Kind::Logout,
+        1 | 2 => Kind::Contacts,
+        3 => Kind::Blocked,
+        5 => Kind::Preferences,
+        6 => Kind::Push,
+        4 | rank::NODES | 8 | 9 => Kind::Nodes,
+        rank::MESSAGES => Kind::Messages,
+        11 => Kind::Subject,
+        12 => Kind::Affiliations,
+        13 => Kind::Disabled,
+        _ => Kind::Last,
+    }
+}
+
+/// The rank of a piece.
+pub(crate) fn rank_of(owner: &Owner, piece: &Piece) -> u8 {
+    place(owner, piece).0
+}
+
+/// A hash that is the same in each run.
+pub(crate) fn hash_of(text: &str) -> u64 {
+    SipHasher13::new().hash(text.as_bytes())
 }
 
 /// The outcome when two pieces have the same place.
@@ -146,7 +179,7 @@ pub(crate) fn owner_of(key: &str) -> Owner {
     }
 }
 
-fn piece_in(json: &str) -> Result<Piece> {
+pub(crate) fn piece_in(json: &str) -> Result<Piece> {
     serde_json::from_str(json).map_err(|_| Error::unreadable("the temporary file", "it is damaged"))
 }
 
@@ -162,7 +195,7 @@ impl Spool {
     pub fn new() -> Result<Self> {
         let database = Connection::open("")?;
         database.execute_batch(SCHEMA)?;
-        Ok(Self { database, added: Cell::new(0) })
+        Ok(Self { database, added: Cell::new(0), origin: 0 })
     }
 
     /// The number of pieces that were added, also those that became part of another.
@@ -184,32 +217,55 @@ impl Spool {
         &self,
         owner: &Owner,
         (mut piece, json): (Piece, String),
-        placing: Placing<'_>,
+        placing: Placing,
     ) -> Result<bool> {
         self.added.set(self.added.get() + 1);
+        // NULL equals no other key.
         let (rank, node, part, key) = place(owner, &piece);
         let (owner, node) = (owner_key(owner), node.to_owned());
-        // NULL equals no other key.
-        let key = key.or_else(|| placing.archive_id.map(Into::into));
         let is_ordered = rank == rank::MESSAGES || part == rank::ITEMS;
         let order = if is_ordered { (placing.position.cast_signed(), self.added.get()) } else { (0, 0) };
-        let insert = |verb: &str, json: &str, (position, tie): (i64, i64)| {
-            let hash = SipHasher13::new().hash(json.as_bytes()) as u32;
-            let sql = format!("INSERT OR {verb} INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
-            let values = params![owner, rank, node, part, key, position, tie, placing.is_derived, hash, json];
-            self.database.prepare(&sql)?.execute(values)
+        let insert = |sql, piece: &Piece, json: &str, (position, tie): (i64, i64)| {
+            // A waiting message has the same hash with and without its entry in the archive, which a second run may skip.
+            let (hash, archived_at, is_waiting) = match piece {
+                Piece::Message(it) => (
+                    hash_of(it.id.as_deref().unwrap_or(json)),
+                    (it.is_archived || !it.is_waiting).then_some(it.at.cast_signed()),
+                    it.is_waiting,
+                ),
+                _ => (hash_of(json), None, false),
+            };
+            let (hash, is_derived) = (hash.cast_signed(), placing.is_derived);
+            let values = params![
+                owner,
+                rank,
+                node,
+                part,
+                key,
+                position,
+                tie,
+                is_derived,
+                hash,
+                archived_at,
+                is_waiting,
+                json
+            ];
+            self.database.prepare_cached(sql)?.execute(values)
         };
-        if insert("IGNORE", &json, order)? == 1 || placing.is_derived {
+        let sql = "INSERT OR IGNORE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+        if insert(sql, &piece, &json, order)? == 1 || placing.is_derived {
             return Ok(true);
         }
         let sql =
             "SELECT json, position, tie FROM pieces WHERE (owner, rank, node, part, key) = (?, ?, ?, ?, ?)";
+        let mut select = self.database.prepare_cached(sql)?;
         let (first, position, tie): (String, _, _) =
-            self.database.query_row(sql, params![owner, rank, node, part, key], |row| row.try_into())?;
+            select.query_row(params![owner, rank, node, part, key], |row| row.try_into())?;
         let mut first = piece_in(&first)?;
+        let sql = "INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
         match merge(&mut first, &mut piece) {
-            Merged::First => insert("REPLACE", &json_of(&first), (position, tie))?,
-            Merged::Second => insert("REPLACE", &json_of(&piece), order)?,
+            Merged::First => insert(sql, &first, &json_of(&first), (position, tie))?,
+            Merged::Second => insert(sql, &piece, &json_of(&piece), order)?,
             Merged::Repeated => return Ok(false),
         };
         Ok(true)
@@ -221,68 +277,27 @@ impl Spool {
     /// The temporary file has failed.
     pub fn owner_after(&self, owner: Option<&Owner>) -> Result<Option<Owner>> {
         let sql = "SELECT owner FROM pieces WHERE owner > ? ORDER BY owner LIMIT 1";
-        let next = self.database.query_row(sql, [owner.map(owner_key).unwrap_or_default()], |row| row.get(0));
+        let after = owner.map(owner_key).unwrap_or_default();
+        let next = self.database.prepare_cached(sql)?.query_row([after], |row| row.get(0));
         Ok(next.optional()?.map(|key: String| owner_of(&key)))
     }
 
-    /// Calls `take` with those pieces of an owner that have these ranks, in order, and with the size of each.
+    /// Calls `take` with those pieces of an owner that have these ranks, in order.
     pub(crate) fn each<E: From<Error>>(
         &self,
         owner: &Owner,
         ranks: RangeInclusive<u8>,
-        mut take: impl FnMut(Piece, usize) -> Result<(), E>,
+        mut take: impl FnMut(Piece) -> Result<(), E>,
     ) -> Result<(), E> {
         let sql = "SELECT json FROM pieces WHERE owner = ? AND rank BETWEEN ? AND ? \
                    ORDER BY rank, node, part, position, tie, key";
-        let mut statement = self.database.prepare(sql).map_err(Error::from)?;
+        let mut statement = self.database.prepare_cached(sql).map_err(Error::from)?;
         let mut rows =
             statement.query(params![owner_key(owner), ranks.start(), ranks.end()]).map_err(Error::from)?;
         while let Some(row) = rows.next().map_err(Error::from)? {
             let json: String = row.get(0).map_err(Error::from)?;
-            take(piece_in(&json)?, json.len())?;
+            take(piece_in(&json)?)?;
         }
         Ok(())
-    }
-
-    /// Calls `take` with each portion of an owner. Files are not among the pieces.
-    ///
-    /// # Errors
-    /// The temporary file or `take` has failed.
-    pub fn portions<E: From<Error>>(
-        &self,
-        owner: &Owner,
-        mut take: impl FnMut(Portion) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let sql = "SELECT count(*) || '-' || coalesce(sum(hash), 0) FROM pieces WHERE owner = ? AND rank < ?";
-        let source = self.database.query_row(sql, params![owner_key(owner), rank::FILES], |row| row.get(0));
-        let source: String = source.map_err(Error::from)?;
-        let (mut from, mut pieces, mut bytes) = (0, Vec::new(), 0);
-        self.each(owner, 0..=rank::FILES - 1, |piece, size| {
-            if pieces.len() >= PORTION_PIECES_MAX || bytes >= PORTION_BYTES {
-                let full = std::mem::take(&mut pieces);
-                let portion = Portion { source: source.clone(), from, pieces: full, is_last: false };
-                (from, bytes) = (from + portion.pieces.len() as u64, 0);
-                take(portion)?;
-            }
-            pieces.push(piece);
-            bytes += size;
-            Ok::<_, E>(())
-        })?;
-        take(Portion { source, from, pieces, is_last: true })
-    }
-
-    /// Calls `take` with the slot and the path of each file of an owner.
-    ///
-    /// # Errors
-    /// The temporary file or `take` has failed.
-    pub fn files<E: From<Error>>(
-        &self,
-        owner: &Owner,
-        mut take: impl FnMut(&str, &str) -> Result<(), E>,
-    ) -> Result<(), E> {
-        self.each(owner, rank::FILES..=rank::FILES, |piece, _| match piece {
-            Piece::File { slot, path } => take(&slot, &path),
-            _ => Ok(()),
-        })
     }
 }

@@ -1,6 +1,7 @@
 //! The databases of other servers, as rows of text.
 
 use crate::error::{Error, Result};
+use crate::limits::SELECTS_MAX;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
 use std::path::Path;
@@ -35,11 +36,60 @@ pub trait Database {
     /// The statement that lists its tables in the column `name`.
     fn tables_statement(&self) -> &'static str;
 
+    /// The expression by which a column of text is sorted and compared byte by byte.
+    fn exactly(&self, column: &str) -> String {
+        format!("\"{column}\"")
+    }
+
     /// Calls `take` with each row of a statement. The rows are never all in memory.
     ///
     /// # Errors
     /// The database or `take` has failed.
     fn rows(&mut self, statement: &str, take: &mut dyn FnMut(Row<'_>) -> Result) -> Result;
+}
+
+/// A table of archived messages.
+pub(crate) struct Archive<'a> {
+    pub table: &'a str,
+    /// The condition for the rows that are meant.
+    pub filter: &'a str,
+    /// The columns that name the owner.
+    pub keys: &'a [&'a str],
+    /// The column with the time.
+    pub time: &'a str,
+    /// The clause that sorts the rows of an owner, or nothing.
+    pub order: &'a str,
+}
+
+impl Archive<'_> {
+    /// The statements that select each owner's rows from its own time on, by the table's index. `since` gets the keys,
+    /// and returns that time. `None` if a name would need an escape, in which engines differ.
+    pub(crate) fn newer(
+        &self,
+        database: &mut dyn Database,
+        since: &dyn Fn(Row<'_>) -> Result<u64>,
+    ) -> Result<Option<Vec<String>>> {
+        let Self { table, filter, keys, time, order } = *self;
+        let exact: Vec<_> = keys.iter().map(|key| (*key, database.exactly(key))).collect();
+        let columns: Vec<_> = exact.iter().map(|(key, exact)| format!("{exact} AS \"{key}\"")).collect();
+        let (mut selects, mut is_plain) = (Vec::new(), true);
+        database.rows(
+            &format!("SELECT DISTINCT {} FROM {table} WHERE {filter}", columns.join(", ")),
+            &mut |row| {
+                let mut select = format!("SELECT * FROM {table} WHERE \"{time}\" >= {}", since(row)?);
+                for (key, exact) in &exact {
+                    let name = row.get(key);
+                    is_plain &= !name.contains(['\'', '\\', '\0', char::REPLACEMENT_CHARACTER]);
+                    select += &format!(" AND \"{key}\" = '{name}' AND {exact} = '{name}'");
+                }
+                selects.push(select);
+                Ok(())
+            },
+        )?;
+        let statement =
+            |some: &[String]| format!("SELECT * FROM ({}) AS newer {order}", some.join(" UNION ALL "));
+        Ok(is_plain.then(|| selects.chunks(SELECTS_MAX).map(statement).collect()))
+    }
 }
 
 /// A file of SQLite.

@@ -6,7 +6,9 @@
 mod files;
 mod piece;
 mod portion;
+mod renewal;
 
 pub use files::{FileAnswer, FileRequest, PART_BYTES};
 pub use piece::{Contact, Credentials, Fields, Group, Item, KeyPair, Keys, Message, Piece};
 pub use portion::{Cursor, Owner, Page, Portion, Progress};
+pub use renewal::{Contents, Kind, Known, Question, Renewal};

@@ -1,6 +1,6 @@
 //! How pieces travel: to an entity in portions, and from the store in pages.
 
-use crate::Piece;
+use crate::{Contents, Piece, Renewal};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -51,7 +51,7 @@ impl fmt::Display for Owner {
 ///
 /// Settings come before the other pieces of a room or a node, and all pieces of a node follow each other. Messages come
 /// oldest first, and before a room's affiliations. Credentials and the key of occupant ids come last.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Portion {
     /// A hash of all pieces of the owner. An unfinished import with another hash starts again.
     pub source: String,
@@ -61,6 +61,12 @@ pub struct Portion {
     pub pieces: Vec<Piece>,
     /// True if no portion follows. The account, room or node begins to exist with this one.
     pub is_last: bool,
+    /// In the last portion, from format level 3 on: what the owner keeps for a second run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Contents>,
+    /// Set in each portion of a second run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewal: Option<Renewal>,
 }
 
 /// An entity's answer to a portion.
@@ -73,7 +79,7 @@ pub enum Progress {
     Finished,
     /// It was stored before.
     FinishedBefore,
-    /// The owner exists, and was not made from these pieces. Nothing was changed.
+    /// The owner exists, and was not made from these pieces, or cannot be renewed. Nothing was changed.
     Exists,
 }
 

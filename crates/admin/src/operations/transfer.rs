@@ -2,15 +2,18 @@
 //! pass the data to and from the server in the JSON of `stentor_transfer`.
 
 use clap::Args;
+use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use stentor_config::Mechanism;
 use stentor_engine::{Command, Key, Query, Rows};
+use stentor_entities::groups::Imported;
+use stentor_entities::transfer as stored;
 use stentor_entities::transfer::{credentials_in, export_page, export_queries, key_of, progress_in, request};
 use stentor_entities::{Archive, Role as Served, erasure};
-use stentor_transfer::{Cursor, Owner, Page, Piece, Portion};
+use stentor_transfer::{Cursor, Kind, Known, Owner, Page, Piece, Portion, Question};
 use stentor_xmpp::BareJid;
 
 use crate::inputs::Domain;
@@ -142,7 +145,7 @@ impl Operation for Import {
         let key = entity(context, &owner)?;
         context.expect_open(key.jid().domain())?;
         if let Some(group) = group_of(&owner) {
-            return Ok(json!(context.import_group(&group, &portion).await?));
+            return Ok(json!((context.import_group(&group, &portion).await?, false)));
         }
         if let Some(Piece::Credentials(credentials)) = portion.pieces.last_mut()
             && let Some(password) = credentials.password.take()
@@ -150,12 +153,118 @@ impl Operation for Import {
         {
             *credentials = credentials_in(&derived).ok_or_else(ControlError::failed)?;
         }
+        if let (Key::User(_), Some(renewal)) = (&key, &mut portion.renewal)
+            && renewal.replaced.contains(&Kind::Nodes)
+        {
+            let rows = context.read(key.clone(), stored::nodes_queries()).await?;
+            renewal.records = stored::nodes_in(&rows).ok_or_else(ControlError::failed)?;
+        }
         let reply = context.administration.ask(key, request(&portion)).await;
         reply.as_ref().and_then(progress_in).map(|progress| json!(progress)).ok_or_else(ControlError::failed)
     }
 
     fn lines(&self, progress: &Value) -> Vec<String> {
         vec![progress.to_string()]
+    }
+}
+
+/// Show what earlier runs of an import have brought
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Earlier {
+    /// The question, as JSON
+    pub json: String,
+}
+
+impl Operation for Earlier {
+    const ABOUT: About = About::new("transfer.earlier", Role::Administer, Effect::Reads)
+        .level(3)
+        .large()
+        .local()
+        .part_of("import");
+    type Output = Value;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
+        let entries = match read(&self.json)? {
+            Question::Owners(domain, cursor) => {
+                return Ok(json!(known_owners(context, &domain, cursor).await?));
+            }
+            Question::Archived(owner, ids) => {
+                let rows = context.read(entity(context, &owner)?, vec![stored::archived_query(&ids)]).await?;
+                stored::archived_in(ids, &rows)
+            }
+            Question::Waiting(owner, after) => {
+                let rows = context.read(entity(context, &owner)?, vec![stored::waiting_query()]).await?;
+                let all = stored::waiting_in(&rows);
+                all.map(|all| {
+                    all.filter(|(_, entry)| *entry > after).take(CONTROL_PAGE_ENTRIES_MAX).collect()
+                })
+            }
+        };
+        entries.map(|entries| json!(entries)).ok_or_else(ControlError::failed)
+    }
+
+    fn lines(&self, answer: &Value) -> Vec<String> {
+        vec![answer.to_string()]
+    }
+}
+
+/// A page of the imported owners of a host, and the cursor of the next. The stages are accounts, rooms, nodes and groups.
+async fn known_owners(
+    context: &Context,
+    domain: &str,
+    cursor: Cursor,
+) -> Answer<(Vec<Known>, Option<Cursor>)> {
+    let (hosts, Cursor { stage, after }) = (context.hosts(), cursor);
+    let served = BareJid::parse(domain).ok().and_then(|it| hosts.domains.find(it.domain()));
+    let Some(host) = served.map(|served| served.host) else { return Ok((Vec::new(), None)) };
+    let (names, keys): (Vec<String>, Vec<Option<Key>>) = match stage {
+        0 => {
+            let after = after.and_then(|jid| BareJid::parse(&jid).ok());
+            let page =
+                context.administration.accounts(Some(&host.domain), after, CONTROL_PAGE_ENTRIES_MAX).await;
+            let page = page.map_err(ControlError::fault)?;
+            page.iter().map(|it| (it.address.to_string(), Key::from_parts(it.kind, &it.address))).unzip()
+        }
+        1 | 2 => match BareJid::parse(if stage == 1 { &host.rooms } else { &host.nodes }) {
+            Ok(service) => {
+                let page = directory(context, &service, after, CONTROL_PAGE_ENTRIES_MAX).await?;
+                page.into_iter().map(|name| (name.clone(), erasure::listed_in(host, &service, &name))).unzip()
+            }
+            Err(_) => Default::default(),
+        },
+        _ => {
+            let page = context.groups(&host.domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX).await?;
+            let next = page.last().map(|(id, _)| Cursor { stage, after: Some(id.clone()) });
+            let known = page.into_iter().filter_map(|(_, head)| match head.imported? {
+                Imported::Renewable(known) => Some(*known),
+                Imported::Hash(_) => None,
+            });
+            return Ok((known.collect(), next));
+        }
+    };
+    let rows = keys.iter().flatten().map(|key| context.rows(key, vec![stored::known_query(key)]));
+    let known = try_join_all(rows).await?.iter().filter_map(|rows| stored::known_in(rows)).collect();
+    let after = names.into_iter().nth(CONTROL_PAGE_ENTRIES_MAX - 1);
+    Ok((known, Some(Cursor { stage: stage + usize::from(after.is_none()), after })))
+}
+
+/// A page of the addresses of rooms, or the names of nodes, in the directory of a service.
+async fn directory(
+    context: &Context,
+    service: &BareJid,
+    after: Option<String>,
+    limit: usize,
+) -> Answer<Vec<String>> {
+    let query =
+        Query::Records { collection: erasure::DIRECTORY, after: after.map(Into::into), limit: limit as u32 };
+    match context.administration.read(Key::Service(service.clone()), vec![query]).await.pop() {
+        Some(Rows::Records(records)) => Ok(records.into_iter().map(|record| record.key.into()).collect()),
+        _ => Err(ControlError::failed()),
     }
 }
 
@@ -228,18 +337,12 @@ impl Operation for Listed {
         else {
             return Ok(json!([]));
         };
-        let (after, limit) = (self.after.map(Into::into), CONTROL_PAGE_ENTRIES_MAX as u32);
-        let query = Query::Records { collection: erasure::DIRECTORY, after, limit };
-        let Some(Rows::Records(records)) =
-            context.administration.read(Key::Service(service.clone()), vec![query]).await.pop()
-        else {
-            return Err(ControlError::failed());
-        };
+        let names = directory(context, &service, self.after, CONTROL_PAGE_ENTRIES_MAX).await?;
         let owner = |name: String| match self.is_nodes {
             true => Owner::Node { service: service.to_string(), name },
             false => Owner::Room(name),
         };
-        Ok(json!(records.into_iter().map(|record| owner(record.key.into())).collect::<Vec<_>>()))
+        Ok(json!(names.into_iter().map(owner).collect::<Vec<_>>()))
     }
 
     fn lines(&self, owners: &Value) -> Vec<String> {

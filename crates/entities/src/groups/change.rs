@@ -32,8 +32,8 @@ pub enum Edit {
         members: Vec<Person>,
         /// True if the group must not exist yet.
         is_new: bool,
-        /// The hash of the imported data, if an import asks.
-        imported: Option<String>,
+        /// Set if an import asks.
+        imported: Option<super::Imported>,
         /// See [`super::Head::entry`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         entry: Option<String>,

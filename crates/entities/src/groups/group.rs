@@ -2,7 +2,7 @@
 
 use super::change::{Change, Edit, Person, Verdict};
 use super::delivery::Due;
-use super::records::{HEADS, Head, MEMBERS, Member, Stored};
+use super::records::{HEADS, Head, Imported, MEMBERS, Member, Stored};
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
 use std::collections::BTreeSet;
@@ -93,13 +93,16 @@ impl Draft<'_> {
     /// Applies a change that is not [refused](Group::refusal).
     pub(super) fn apply(&mut self, change: Change, level: FormatLevel) {
         let head = &mut self.group.stored.head;
+        if let Some(Imported::Renewable(known)) = &mut head.imported {
+            known.is_used = true;
+        }
         match change.edit {
             Edit::Put { name, has_room, members, imported, entry, .. } => {
                 let is_imported = imported.is_some();
                 if !head.goes_on_with(entry.as_deref()) {
                     (head.created, head.room_since) = ((level >= FormatLevel::V3).then_some(self.version), 0);
                 }
-                if !head.exists {
+                if !head.exists || is_imported {
                     (head.v, head.exists, head.is_directory, head.imported) =
                         (1, true, change.is_directory, imported);
                 }

@@ -13,7 +13,9 @@ mod records;
 pub use change::{Change, Edit, Person, Verdict};
 pub(crate) use entity::Groups;
 pub(crate) use records::{BUSY, MEMBERS, ROOM_RECORD, RoomClaim};
-pub use records::{HEADS, Head, Member, Stored, account_query, created_in, is_room_free, room_queries};
+pub use records::{
+    HEADS, Head, Imported, Member, Stored, account_query, created_in, is_room_free, room_queries,
+};
 
 use stentor_engine::Key;
 use stentor_xmpp::BareJid;

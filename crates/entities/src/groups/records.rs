@@ -22,6 +22,16 @@ pub(crate) const BUSY: Collection = Collection("busy");
 /// The name of a room's [`RoomClaim`].
 pub(crate) const ROOM_RECORD: &str = "group";
 
+/// What a group keeps of its import.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Imported {
+    /// The hash of the imported data.
+    Hash(String),
+    /// From format level 3 on: all that a second run needs. The revision is that hash. Any change here is a use.
+    Renewable(Box<stentor_transfer::Known>),
+}
+
 /// A group without its members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
@@ -36,9 +46,9 @@ pub struct Head {
     pub exists: bool,
     /// The number of members.
     pub size: usize,
-    /// The hash of the imported data from which it was made.
+    /// The import that has made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub imported: Option<String>,
+    pub imported: Option<Imported>,
     /// The version that created it. It tells this group from others that had its id. `None` before format level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,

@@ -91,6 +91,15 @@ impl Mail {
         }
     }
 
+    /// Marks a settled entry as open again.
+    pub(crate) fn reopen(&mut self, LogId(id): LogId) {
+        let at = self.open.runs.partition_point(|(_, last)| *last < id);
+        if self.open.runs.get(at).is_none_or(|(first, _)| *first > id) {
+            self.open.runs.insert(at, (id, id));
+            self.open.is_changed = true;
+        }
+    }
+
     /// Retention begins to look at the entries before this id. Later entries are never among them, whatever the clock
     /// says.
     pub(crate) fn begin_check(&mut self, before: LogId) {

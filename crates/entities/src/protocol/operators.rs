@@ -2,7 +2,7 @@
 
 use super::accounts::Create;
 use super::rooms::Found;
-use super::{ADMIN, DOMAINS, Internal, Place, SortedJson, Text};
+use super::{ADMIN, DOMAINS, Flag, Internal, Place, SortedJson, Text};
 use crate::administration::ledger::{Content, Entry};
 use crate::chores::{Order, reports::Report};
 use crate::submission::Submission;
@@ -28,8 +28,8 @@ elements! { ADMIN;
 }
 
 elements! { TRANSFER;
-    /// How far the import of an entity has come.
-    Imported = "progress" { progress: Option<Progress> = SortedJson }
+    /// How far the import of an entity has come. With `is_plain`, it has taken the portion without any remark.
+    Imported = "progress" { is_plain: bool = Flag("plain", "1"), progress: Option<Progress> = SortedJson }
 }
 
 elements! { "urn:stentor:webhooks:1";

@@ -211,6 +211,9 @@ impl Entity for Room {
         if !self.parked.is_empty() {
             self.unpark(now, effects);
         }
+        if !self.occupants.is_empty() {
+            crate::transfer::Importer::note_use(self, effects);
+        }
         self.empty_if_closed(now, effects);
         self.settle_crowd(effects);
         let changed = self.occupants.take_changed();

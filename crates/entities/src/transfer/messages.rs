@@ -4,6 +4,7 @@ use crate::archive::aliases;
 use crate::mail::entry::Entry;
 use crate::mail::first_of;
 use crate::{Archive, protocol, user};
+use sha1::{Digest, Sha1};
 use stentor_engine::{Effects, LogId, Now};
 use stentor_transfer::Message;
 use stentor_xmpp::{BareJid, Kind, Stanza};
@@ -31,10 +32,16 @@ pub(crate) fn read_message(
     Ok((at, stanza))
 }
 
+/// The id that a message with this old id has here. A second run recognises the message by it.
+pub fn alias_of(id: &str) -> Box<str> {
+    if aliases::is_valid(id) { id.into() } else { data_encoding::HEXLOWER.encode(&Sha1::digest(id)).into() }
+}
+
 /// Appends the entry of a message under its old id. Returns the entry's size.
 pub(crate) fn append_entry(id: LogId, entry: &mut Entry, message: &Message, effects: &mut Effects) -> usize {
-    if let Some(alias) = message.id.as_deref().filter(|alias| aliases::is_valid(alias)) {
-        entry.alias = Some(alias.into());
+    entry.alias = message.id.as_deref().map(alias_of);
+    // A message that only waits leaves the log with its delivery, so nothing may lead to it.
+    if let Some(alias) = entry.alias.as_deref().filter(|_| message.is_archived || !message.is_waiting) {
         aliases::put(alias, id, effects);
     }
     let append = entry.append(id);

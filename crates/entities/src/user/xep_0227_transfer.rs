@@ -5,7 +5,7 @@ use super::account::{CREDENTIALS, DISABLED, Disabled, REMOVED};
 use super::collection::{ACCOUNT, ROSTER, STATE};
 use super::contacts::{Blocked, exported_contact};
 use super::feature::Feature;
-use super::messages::{Inbox, Preferences, TAKEN};
+use super::messages::{Inbox, PREFERENCES, Preferences, TAKEN};
 use super::{Fact, Listener, Roster, User};
 use crate::archive::Ids;
 use crate::listeners::each_of_account as each;
@@ -14,8 +14,8 @@ use crate::transfer::{IMPORTED, Imported, Importer, Notes, Stage, Taken, invalid
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
 use stentor_auth::{Credential, Hash};
-use stentor_engine::{Collection, Effects, Now, Record, Write};
-use stentor_transfer::{Credentials, Piece};
+use stentor_engine::{Collection, Effects, LogId, Now, Record, Write};
+use stentor_transfer::{Credentials, Kind, Message, Piece, Renewal};
 use stentor_xmpp::{BareJid, is_guest, prepare_password};
 
 pub(crate) const FEATURE: Feature = Feature {
@@ -162,7 +162,11 @@ impl Importer for User {
         let has_provider = self.host.as_ref().is_some_and(|host| host.has_provider);
         let mut unsaid = Vec::new();
         let keys = usable_keys(credentials, if has_provider { &mut unsaid } else { notes });
-        self.create(now, keys.to_json().into(), effects);
+        if self.account.is_none() {
+            self.create(now, keys.to_json().into(), effects);
+        } else if credentials.is_some() {
+            effects.put(ACCOUNT, CREDENTIALS, keys.to_json());
+        }
         let limits = &self.hosts.limits;
         if self.roster.visible() > limits.roster_items_max {
             notes.push("it has more contacts than limits.roster_contacts_max, and can add none".to_owned());
@@ -173,5 +177,31 @@ impl Importer for User {
                     .to_owned(),
             );
         }
+    }
+
+    fn clear(&mut self, now: Now, kind: Kind, renewal: &Renewal, effects: &mut Effects) {
+        match kind {
+            Kind::Contacts => self.clear_contacts(now, effects),
+            Kind::Blocked => {
+                self.blocked = Blocked::default();
+                self.import_blocked(&[], &mut Vec::new(), effects);
+            }
+            Kind::Preferences => {
+                self.preferences = None;
+                effects.delete(STATE, PREFERENCES);
+            }
+            Kind::Push => self.tell(now, Fact::ClientsRemoved(&|_| true), effects),
+            Kind::Nodes => self.tell(now, Fact::NodesReplaced(&renewal.records), effects),
+            Kind::Messages => self.settle_delivered(now, &renewal.delivered, effects),
+            Kind::Disabled => {
+                self.disabled = None;
+                effects.delete(STATE, DISABLED);
+            }
+            Kind::Logout | Kind::Subject | Kind::Affiliations | Kind::Last => {}
+        }
+    }
+
+    fn reopen(&mut self, now: Now, message: &Message, id: LogId) {
+        self.wait_again(now, message, id);
     }
 }

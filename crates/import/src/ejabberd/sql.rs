@@ -7,7 +7,7 @@ use crate::collector::Collector;
 use crate::erlang::Term;
 use crate::error::{Error, Result};
 use crate::groups::SharedGroups;
-use crate::sql::{Database, Row};
+use crate::sql::{Archive, Database, Row};
 use stentor_transfer::{Contact, Keys, Owner, Piece};
 
 /// The tables that are read, each with the order that makes two runs alike, and with the columns that are read or have
@@ -70,7 +70,11 @@ pub(crate) fn read_database(
     };
     for (table, order, known) in READ.iter().filter(|(table, ..)| tables.iter().any(|name| name == table)) {
         let known = format!("username server_host created_at {known}");
-        database.rows(&format!("SELECT * FROM \"{table}\" {order}"), &mut |row| {
+        let newer = match *table {
+            "archive" if collector.is_second_run() => newer_messages(database, &host_of, collector)?,
+            _ => None,
+        };
+        let take = &mut |row: Row<'_>| {
             let filled = row.columns.iter().filter(|it| !matches!(row.get(it), "" | "f" | "false" | "0"));
             accounts::unread((table, name_of(table, &row)), &known, filled, collector)?;
             match *table {
@@ -84,7 +88,9 @@ pub(crate) fn read_database(
                 }
             }
             Ok(())
-        })?;
+        };
+        let statements = newer.unwrap_or_else(|| vec![format!("SELECT * FROM \"{table}\" {order}")]);
+        statements.iter().try_for_each(|statement| database.rows(statement, take))?;
     }
     let is_known = |table: &str| TECHNICAL.contains(&table) || READ.iter().any(|(read, ..)| *read == table);
     for table in tables.iter().filter(|table| !is_known(table)) {
@@ -94,6 +100,29 @@ pub(crate) fn read_database(
     }
     Nodes(collector).finish()?;
     groups.finish(collector)
+}
+
+/// The statements for the archived messages that an earlier run has not brought.
+fn newer_messages(
+    database: &mut dyn Database,
+    host_of: &dyn Fn(Row<'_>) -> Result<String>,
+    collector: &Collector<'_>,
+) -> Result<Option<Vec<String>>> {
+    let mut keys = vec!["username"];
+    database.rows("SELECT * FROM archive LIMIT 1", &mut |row| {
+        keys.extend(row.columns.iter().any(|it| it == "server_host").then_some("server_host"));
+        Ok(())
+    })?;
+    Archive { table: "archive", filter: "1 = 1", keys: &keys, time: "timestamp", order: "" }.newer(
+        database,
+        &|row| {
+            let owner = match row.get("username") {
+                room if room.contains('@') => Owner::Room(room.to_owned()),
+                name => Owner::Account(format!("{name}@{}", host_of(row)?)),
+            };
+            Ok(collector.since(&owner)?.saturating_mul(1_000))
+        },
+    )
 }
 
 /// The name of a row in the report.

@@ -1,19 +1,26 @@
 //! The data folder: `HOST/STORE/USER.dat` and `.list`, and a host's own `HOST/STORE.dat` and `.list`.
 
-use super::stanzas::xml_of;
-use super::stores::{Entry, Place, Stores};
+use super::files::{self, StoreFile};
+use super::stores::Stores;
 use crate::collector::Collector;
 use crate::error::{Error, Result};
-use crate::lua::{Reader, Value};
+use crate::limits::FILES_LISTED_MAX;
 use crate::source::entries;
+use crate::spool::hash_of;
 use percent_encoding::percent_decode_str;
-use std::fs::File;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 use stentor_transfer::Owner;
 
 /// The folder of mod_http_upload. Within a host it has a list for each user. Beside the hosts it has the files, as
 /// `RANDOM/NAME`.
 const OLDER_UPLOADS: &str = "http_upload";
+
+/// The stores of a host with accounts whose files are no part of an account's fingerprint. Groups are owners of their own,
+/// and uploaded files are compared one by one.
+const NOT_OF_ACCOUNTS: [&str; 3] = ["group_info", "groups", "uploads"];
 
 /// True if a host in this folder has one of the usual stores.
 pub(crate) fn is_data_folder(folder: &Path) -> Result<bool> {
@@ -24,29 +31,83 @@ pub(crate) fn is_data_folder(folder: &Path) -> Result<bool> {
 
 /// Reads all stores. `uploads` is the data folder that has the files.
 pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &Collector<'_>) -> Result {
-    let stores = Stores::new(collector, uploads);
+    let (stores, mut listed) = (Stores::new(collector, uploads), Vec::new());
+    let mut list = |path: PathBuf, place: [String; 3]| {
+        listed.extend(StoreFile::new(path, place, &stores)?);
+        if listed.len() < FILES_LISTED_MAX {
+            Ok(())
+        } else {
+            files::read(&std::mem::take(&mut listed), &stores)
+        }
+    };
     for host in entries(folder)?.iter().filter(|host| host.is_dir() && !host.ends_with(OLDER_UPLOADS)) {
+        let (host_name, unchanged) = (name(host), unchanged_accounts(host, collector)?);
         for store in entries(host)? {
+            let store_name = name(&store);
             if !store.is_dir() {
-                read_file(&store, (host, &store, None), &stores)?;
-            } else if !store.ends_with("http_file_share") && !store.ends_with(OLDER_UPLOADS) {
-                entries(&store)?
-                    .iter()
-                    .try_for_each(|file| read_file(file, (host, &store, Some(file)), &stores))?;
+                list(store, [host_name.clone(), store_name, String::new()])?;
+            } else if has_users(&store) {
+                let skipped = Some(&unchanged).filter(|_| !NOT_OF_ACCOUNTS.contains(&&*store_name));
+                for file in entries(&store)? {
+                    let user = name(&file);
+                    if !skipped.is_some_and(|skipped| skipped.contains(&user)) {
+                        list(file, [host_name.clone(), store_name.clone(), user])?;
+                    }
+                }
             }
         }
     }
+    files::read(&listed, &stores)?;
     read_older_uploads(folder, uploads, collector)?;
     stores.finish()
 }
 
+/// True if a store is a folder with a file for each user.
+fn has_users(store: &Path) -> bool {
+    store.is_dir() && !store.ends_with("http_file_share") && !store.ends_with(OLDER_UPLOADS)
+}
+
+/// The users of a host whose files have the names, sizes and times that an earlier run saw.
+fn unchanged_accounts(host: &Path, collector: &Collector<'_>) -> Result<BTreeSet<String>> {
+    let Some(settled) = collector.settled.filter(|_| host.join("accounts").is_dir()) else {
+        return Ok(BTreeSet::new());
+    };
+    // `None` for a user with a file that may still change unnoticed.
+    let mut fingerprints = BTreeMap::<String, Option<u64>>::new();
+    for store in
+        entries(host)?.iter().filter(|store| has_users(store) && !NOT_OF_ACCOUNTS.contains(&&*name(store)))
+    {
+        let store_name = name(store);
+        for file in store.read_dir().map_err(Error::of_file(store))? {
+            let file = file.map_err(Error::of_file(store))?;
+            let hash = || {
+                let about = file.metadata().ok().filter(Metadata::is_file)?;
+                let time =
+                    about.modified().ok().filter(|time| *time < settled)?.duration_since(UNIX_EPOCH).ok()?;
+                Some(hash_of(&format!("{store_name} {} {}", about.len(), time.as_nanos())))
+            };
+            let sum = fingerprints.entry(name(file.file_name().as_ref())).or_insert(Some(0));
+            *sum = sum.zip(hash()).map(|(sum, hash)| sum.wrapping_add(hash));
+        }
+    }
+    let (host, mut unchanged) = (name(host), BTreeSet::new());
+    for (user, fingerprint) in fingerprints {
+        if let Some(fingerprint) = fingerprint
+            && collector.skips(&Owner::Account(format!("{user}@{host}")), fingerprint)?
+        {
+            unchanged.insert(user);
+        }
+    }
+    Ok(unchanged)
+}
+
 /// Reads only the uploaded files.
 pub(crate) fn read_uploads(folder: &Path, collector: &Collector<'_>) -> Result {
-    let lists = entries(folder)?.into_iter().map(|host| (host.join("uploads.list"), host));
     let stores = Stores::new(collector, folder);
-    lists
-        .filter(|(list, _)| list.exists())
-        .try_for_each(|(list, host)| read_file(&list, (&host, &list, None), &stores))?;
+    for host in entries(folder)?.iter().filter(|host| host.is_dir()) {
+        let place = [name(host), "uploads".to_owned(), String::new()];
+        files::read(StoreFile::new(host.join("uploads.list"), place, &stores)?.as_slice(), &stores)?;
+    }
     read_older_uploads(folder, folder, collector)
 }
 
@@ -60,7 +121,7 @@ pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &Coll
                 continue;
             }
             let owner = Owner::Account(format!("{}@{}", name(&list), name(host)));
-            each_statement(&list, collector, |item| {
+            let damage = files::each_statement(&list, 0, |item, _| {
                 // Older entries have no `dir`, and the whole path as `filename`. Only its end is used, since the file
                 // becomes public.
                 let text = |name| item.get(name).text().unwrap_or_default();
@@ -71,6 +132,7 @@ pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &Coll
                 collector.note(&format!("upload {}", slot.display()), &())?;
                 collector.file(&owner, &slot.to_string_lossy(), &files.join(slot).join(file))
             })?;
+            damage.into_iter().for_each(|damage| collector.report.borrow_mut().damaged.add(damage));
         }
     }
     for slot in within(&files)? {
@@ -97,41 +159,4 @@ fn name(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let name = name.strip_suffix(".dat").or_else(|| name.strip_suffix(".list")).unwrap_or(&name);
     percent_decode_str(name).decode_utf8_lossy().into_owned()
-}
-
-fn read_file(path: &Path, (host, store, user): (&Path, &Path, Option<&Path>), stores: &Stores<'_>) -> Result {
-    let is_list = match path.extension().and_then(|ending| ending.to_str()) {
-        Some("dat") => false,
-        Some("list") => true,
-        Some("lidx") => return Ok(()),
-        _ => return stores.collector.leave_out(path.display(), "this is no file of a store"),
-    };
-    let place = Place { host: &name(host), store: &name(store), user: &user.map(name).unwrap_or_default() };
-    each_statement(path, stores.collector, |item| {
-        if !is_list {
-            return stores.value(place, item);
-        }
-        let text = |name| item.get(name).text().unwrap_or_default();
-        let seconds = item.get("when").number();
-        let stamp = || crate::xml::milliseconds(item.get("attr").get("stamp").text()?);
-        let at = seconds.map(super::stores::milliseconds).or_else(stamp).unwrap_or(0);
-        stores.entry(place, Entry { key: text("key"), with: text("with"), at, xml: xml_of(item, true) })
-    })
-}
-
-/// Calls `take` with each value in a file. A damaged file is noted and is no error, so that one run names them all.
-fn each_statement(path: &Path, collector: &Collector<'_>, take: impl Fn(&Value) -> Result) -> Result {
-    let mut reader = Reader::new(File::open(path).map_err(Error::of_file(path))?);
-    let mut lacks_value = path.extension().is_some_and(|ending| ending == "dat");
-    let damage = loop {
-        match reader.statement() {
-            Ok(Some(value)) => take(&value)?,
-            Ok(None) if lacks_value => break "it is cut: it is empty".to_owned(),
-            Ok(None) => return Ok(()),
-            Err(error) => break error.to_string(),
-        }
-        lacks_value = false;
-    };
-    collector.report.borrow_mut().damaged.add(format!("{}: {damage}", path.display()));
-    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Prosody 0.12 and 13. Its data folder and its database have the same stores, which `stores.rs` reads for both.
 
+mod files;
 mod folder;
 mod groups;
 mod rooms;

@@ -1,13 +1,16 @@
 //! The database: `prosody` has a row for each key of a value, and `prosodyarchive` one for each entry of a list.
 
 use super::folder::read_older_uploads;
-use super::stores::{Entry, Place, Stores, milliseconds};
+use super::stores::{ARCHIVES, Entry, Place, Stores, milliseconds};
 use crate::collector::Collector;
 use crate::error::Result;
 use crate::lua::Value;
-use crate::sql::{Database, Row};
+use crate::sql::{Archive, Database, Row};
 use serde_json::Value as Json;
 use std::path::Path;
+
+/// The columns that name a user's store.
+const KEYS: [&str; 3] = ["host", "user", "store"];
 
 /// Reads both tables. `uploads` is the data folder that has the files.
 pub(crate) fn read_database(
@@ -32,7 +35,7 @@ fn read_values(database: &mut dyn Database, stores: &Stores<'_>) -> Result {
         0 => Ok(()),
         _ => stores.value(Place { host, store, user }, &Value::Table(list, pairs)),
     };
-    database.rows(r#"SELECT * FROM prosody ORDER BY host, "user", store"#, &mut |row| {
+    database.rows(&format!("SELECT * FROM prosody {}", order(database)), &mut |row| {
         let next = ["host", "store", "user"].map(|column| row.get(column).to_owned());
         if next != place {
             take(
@@ -55,16 +58,38 @@ fn read_values(database: &mut dyn Database, stores: &Stores<'_>) -> Result {
     take(&place, list, pairs)
 }
 
+/// The clause that keeps the rows of a user's store together.
+fn order(database: &dyn Database) -> String {
+    format!("ORDER BY {}", KEYS.map(|key| database.exactly(key)).join(", "))
+}
+
+fn place_of<'a>(row: &'a Row<'_>) -> Place<'a> {
+    Place { host: row.get("host"), store: row.get("store"), user: row.get("user") }
+}
+
 fn read_entries(database: &mut dyn Database, stores: &Stores<'_>) -> Result {
-    database.rows(r#"SELECT * FROM prosodyarchive ORDER BY host, "user", store, sort_id"#, &mut |row| {
-        let place = Place { host: row.get("host"), store: row.get("store"), user: row.get("user") };
-        let xml = match row.get("type") {
-            "xml" => Some(row.get("value").to_owned()),
-            _ => value_in(row).and_then(|value| super::stanzas::xml_of(&value, false)),
-        };
-        let at = row.get("when").parse().map_or(0, milliseconds);
-        stores.entry(place, Entry { key: row.get("key"), with: row.get("with"), at, xml })
-    })
+    let (table, order) = ("prosodyarchive", &format!("{}, sort_id", order(database)));
+    let filter = &format!("store IN ('{}')", ARCHIVES.join("', '"));
+    let archive = Archive { table, filter, keys: &KEYS, time: "when", order };
+    let newer = match stores.collector.is_second_run() {
+        true => archive.newer(database, &|row| Ok(stores.since(place_of(&row))? / 1_000))?,
+        false => None,
+    };
+    let others = if newer.is_some() { format!("WHERE NOT ({filter})") } else { String::new() };
+    for statement in newer.into_iter().flatten().chain([format!("SELECT * FROM {table} {others} {order}")]) {
+        database.rows(&statement, &mut |row| {
+            let xml = match row.get("type") {
+                "xml" => Some(row.get("value").to_owned()),
+                _ => value_in(row).and_then(|value| super::stanzas::xml_of(&value, false)),
+            };
+            let at = row.get("when").parse().map_or(0, milliseconds);
+            stores.entry(
+                place_of(&row),
+                Entry { key: row.get("key").into(), with: row.get("with").into(), at, xml },
+            )
+        })?;
+    }
+    Ok(())
 }
 
 fn text(text: &str) -> Value {

@@ -7,7 +7,8 @@ use stentor_xml::{XML_NS, escape_text};
 /// The element in a table. With `is_item`, the attributes that an archive has added are dropped. `None` if it is no
 /// element, or not UTF-8.
 pub(super) fn xml_of(element: &Value, is_item: bool) -> Option<String> {
-    let mut out = String::new();
+    // A usual message then needs no second allocation.
+    let mut out = String::with_capacity(512);
     write(element, is_item, &mut out).map(|()| out)
 }
 
@@ -17,7 +18,7 @@ fn write(element: &Value, is_item: bool, out: &mut String) -> Option<()> {
     out.push('<');
     push_name(name, out)?;
     // Lua's tables have no order, and the same data must give the same text.
-    let mut attributes: Vec<_> = element.get("attr").named().collect();
+    let mut attributes: Vec<_> = element.get("attr").keyed().collect();
     attributes.sort_by(|(one, _), (other, _)| one.cmp(other));
     for (number, (name, value)) in attributes.into_iter().enumerate() {
         let value = value.text()?;

@@ -26,6 +26,9 @@ const TECHNICAL: &[&str] = &[
     "upload_stats",
 ];
 
+/// The stores of archived messages.
+pub(super) const ARCHIVES: [&str; 3] = ["archive", "archive2", "muc_log"];
+
 /// The options of a service's node that Prosody does not store, because they are its defaults.
 const SERVICE_DEFAULTS: &[(&str, &str)] =
     &[("access_model", "open"), ("max_items", "20"), ("send_last_published_item", "never")];
@@ -61,9 +64,9 @@ impl Place<'_> {
 }
 
 /// An entry of a list.
-pub(super) struct Entry<'a> {
-    pub key: &'a str,
-    pub with: &'a str,
+pub(super) struct Entry {
+    pub key: String,
+    pub with: String,
     pub at: u64,
     /// `None` if it is no element.
     pub xml: Option<String>,
@@ -136,8 +139,18 @@ impl<'a> Stores<'a> {
         }
     }
 
+    /// The time before which an earlier run has brought all entries of a list. Zero unless it is an archive.
+    pub(super) fn since(&self, place: Place<'_>) -> Result<u64> {
+        match place.store {
+            "muc_log" => self.collector.since(&Owner::Room(place.address())),
+            store if ARCHIVES.contains(&store) => self.collector.since(&Owner::Account(place.address())),
+            _ => Ok(0),
+        }
+    }
+
     /// Takes an entry of a list.
-    pub(super) fn entry(&self, place: Place<'_>, Entry { key, with, at, xml }: Entry<'_>) -> Result {
+    pub(super) fn entry(&self, place: Place<'_>, Entry { key, with, at, xml }: Entry) -> Result {
+        let (key, with) = (&*key, &*with);
         let (collector, account) = (self.collector, &Owner::Account(place.address()));
         let Some(xml) = xml else {
             return collector

@@ -126,7 +126,7 @@ impl Peer {
     fn survey(self, spool: &Spool, owner: &Owner, report: &mut Report) -> Result<Account> {
         let mut account = Account::default();
         report.count_owner(owner);
-        spool.each(owner, 0..=rank::FILES, |piece, _| {
+        spool.each(owner, 0..=rank::FILES, |piece| {
             let mut note = |kind, is_loaded| match is_loaded {
                 true => report.count(kind, 1),
                 false => report.leave_out(owner, &format!("{kind}: the other server does not load them")),

@@ -86,7 +86,7 @@ impl<'a> Writer<'a> {
     pub(super) fn owner(&mut self, spool: &Spool, owner: &Owner, around: &[String]) -> Result {
         let peer = self.peer;
         let mut pass = |ranks, place: &dyn Fn(&Piece) -> Option<Placed>| {
-            spool.each(owner, ranks, |piece, _| {
+            spool.each(owner, ranks, |piece| {
                 let loaded = Some(&piece).filter(|piece| peer.is_none_or(|peer| peer.loads(piece)));
                 let Some((tags, xml)) = loaded.and_then(place) else { return Ok(()) };
                 self.enter(&[around, &tags].concat())?;

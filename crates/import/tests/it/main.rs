@@ -4,4 +4,5 @@
 mod fuzz;
 mod parsers;
 mod peers;
+mod second_run;
 mod sources;

@@ -2,14 +2,15 @@
 
 use serde_json::{Value, json};
 use std::path::Path;
-use stentor_import::{Error, Options, Report, Source, read};
+use std::sync::Mutex;
+use stentor_import::{Error, Options, Plan, Report, Source, Spool, read};
 
 /// Reads `source` among these files. Returns each owner with each of its pieces as JSON.
 fn pieces(files: &[(&str, &str)], source: &str) -> Result<(Vec<(String, Value)>, Report), Error> {
     pieces_of(&folder_with(files).path().join(source))
 }
 
-fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
+pub(crate) fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     for (name, content) in files {
         let path = folder.path().join(name);
@@ -28,21 +29,32 @@ fn pieces_in_sql(statements: &str, files: &[(&str, &str)]) -> Result<(Vec<(Strin
 }
 
 fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, Report), Error> {
-    let (spool, report) = read(vec![Source::Path(source.to_owned())], &Options::default(), &|_| {})?;
+    let (spool, report) = read(vec![Source::Path(source.to_owned())], &Options::default(), None, &|_| {})?;
     report.check_damage()?;
-    let (mut all, mut last) = (Vec::new(), None);
-    while let Some(owner) = spool.owner_after(last.as_ref())? {
-        spool.portions(&owner, |portion| {
-            all.extend(portion.pieces.iter().map(|piece| (owner.to_string(), json!(piece))));
-            Ok::<_, Error>(())
-        })?;
-        spool.files(&owner, |slot, _| {
-            all.push((owner.to_string(), json!({ "file": slot })));
-            Ok::<_, Error>(())
-        })?;
-        last = Some(owner);
+    Ok((contents(spool)?, report))
+}
+
+/// Each owner with each of its pieces as JSON.
+pub(crate) fn contents(spool: Spool) -> Result<Vec<(String, Value)>, Error> {
+    let mut all = Vec::new();
+    for_plans(spool, |plan| {
+        let owner = plan.contents.owner.to_string();
+        while let Some(portion) = plan.next_portion().unwrap() {
+            all.extend(portion.pieces.iter().map(|piece| (owner.clone(), json!(piece))));
+        }
+        all.extend(plan.files().map(|file| (owner.clone(), json!({ "file": file.unwrap().0 }))));
+    })?;
+    Ok(all)
+}
+
+/// Calls `take` with the plan of each owner, in the year 2030.
+pub(crate) fn for_plans(spool: Spool, mut take: impl FnMut(&mut Plan<'_>)) -> Result<(), Error> {
+    let (spool, mut last) = (Mutex::new(spool), None);
+    loop {
+        last = spool.lock().unwrap().owner_after(last.as_ref())?;
+        let Some(owner) = &last else { return Ok(()) };
+        take(&mut Plan::new(&spool, owner, 1_900_000_000_000)?);
     }
-    Ok((all, report))
 }
 
 /// The pieces of an owner that have this kind.
@@ -262,7 +274,7 @@ fn one_reading_names_all_damaged_files() {
     let damaged = [("h/archive/a.list", "item({"), ("h/private/a.dat", ""), ("h/roster/a.dat", "\0\0")];
     let folder = folder_with(&[&damaged[..], &[("h/accounts/a.dat", ACCOUNT)]].concat());
     let (spool, report) =
-        read(vec![Source::Path(folder.path().into())], &Options::default(), &|_| {}).unwrap();
+        read(vec![Source::Path(folder.path().into())], &Options::default(), None, &|_| {}).unwrap();
     assert_eq!(spool.added(), 1);
     let error = report.check_damage().unwrap_err().to_string();
     assert!(damaged.iter().all(|(name, _)| error.contains(name)), "{error}");
@@ -323,7 +335,7 @@ fn latest_activity_in_prosody_is_the_logout() {
     assert_eq!(report.left_out["last logouts: there is no such account"].names, ["gone@h"]);
 
     let (folder, options) = (folder_with(&files), Options { skips_logouts: true, ..Options::default() });
-    let (spool, report) = read(vec![Source::Path(folder.path().into())], &options, &|_| {}).unwrap();
+    let (spool, report) = read(vec![Source::Path(folder.path().into())], &options, None, &|_| {}).unwrap();
     assert_eq!((spool.added(), report.left_out.len()), (1, 1));
 }
 

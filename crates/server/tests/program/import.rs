@@ -1,5 +1,7 @@
 //! `stentor import` and `stentor export`, with a data folder of Prosody that the tests write.
 
+mod second_run;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -8,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use stentor_admin::cli::{Output, Terminal};
 use stentor_admin::operations::transfer;
-use stentor_import::{Error, Options, Source};
+use stentor_import::{Options, Plan, Source};
 
 use crate::s3::S3;
 use stentor_testkit::checked::web::{exchange, request};
@@ -159,19 +161,37 @@ fn users_find_their_data_after_an_import() {
 
 /// Brings the first portion of Juliet's account to the server, as an import does before it breaks.
 fn begin_import(server: &Server, source: &Path) {
-    let (spool, _) =
-        stentor_import::read(vec![Source::Path(source.to_owned())], &Options::default(), &|_| {}).unwrap();
+    let sources = vec![Source::Path(source.to_owned())];
+    let (spool, _) = stentor_import::read(sources, &Options::default(), None, &|_| {}).unwrap();
     let owner = spool.owner_after(None).unwrap().unwrap();
-    let mut terminal = Terminal::new(server.folder().join("data/control.sock"), Output { is_json: true });
-    let first = |portion: stentor_transfer::Portion| {
-        if portion.from == 0 {
-            terminal
-                .call(&transfer::Import { json: json!((&owner, portion)).to_string(), is_continued: false })
-                .unwrap();
-        }
-        Ok::<_, Error>(())
-    };
-    spool.portions(&owner, first).unwrap();
+    let portion = Plan::new(&spool.into(), &owner, u64::MAX >> 1).unwrap().next_portion().unwrap();
+    send(server, &json!((owner, portion)));
+}
+
+fn send(server: &Server, json: &Value) -> Value {
+    terminal(server).call(&transfer::Import { json: json.to_string(), is_continued: false }).unwrap()[0]
+        .take()
+}
+
+fn terminal(server: &Server) -> Terminal {
+    Terminal::new(server.folder().join("data/control.sock"), Output { is_json: true })
+}
+
+/// The owners that a second run knows.
+fn known(server: &Server) -> Vec<Value> {
+    let (mut all, mut cursor) = (Vec::new(), json!({ "stage": 0 }));
+    while !cursor.is_null() {
+        let json = json!({ "owners": ["example.org", cursor] }).to_string();
+        let page = terminal(server).call(&transfer::Earlier { json }).unwrap();
+        all.extend(page[0].as_array().unwrap().iter().cloned());
+        cursor = page[1].clone();
+    }
+    all
+}
+
+/// Rooms and nodes reach their directories a moment after their import.
+fn wait_until_listed(server: &Server, owners: usize) {
+    wait_for("the directories", || known(server).len() == owners);
 }
 
 fn archived(server: &Server) -> Vec<String> {
@@ -193,6 +213,7 @@ fn broken_import_continues_without_doubles() {
         assert_eq!(server.told(&["user", "list"]), json!([]));
         let source = prosody(&server, messages);
         assert_eq!(run(&server, "import", &[], &source)["imported_before"], 0);
+        wait_until_listed(&server, 5);
         assert_eq!(run(&server, "import", &[], &source)["imported_before"], 6);
         assert_eq!(
             archived(&server),
@@ -310,7 +331,8 @@ fn unreadable_sources_are_named_and_refused() {
     }
     assert_eq!(server.told(&["user", "list"]), json!([]));
 
-    let error = String::from_utf8(server.command(&["import", "mysql://a:hush@127.0.0.1/b"]).stderr).unwrap();
+    let url = format!("mysql://a:hush@localhost/b?socket={}/none", server.folder().display());
+    let error = String::from_utf8(server.command(&["import", &url]).stderr).unwrap();
     assert!(error.contains("MySQL") && !error.contains("hush"), "{error}");
 }
 

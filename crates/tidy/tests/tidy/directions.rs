@@ -134,6 +134,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("lsm-tree", &["store"], &[]),
     ("mlua", &["scripting"], &[]),
     ("mongodb", &["mongodb"], &["store"]),
+    ("mysql_async", &["server"], &[]),
     ("quick-xml", &["import", "xml"], &["xmpp"]),
     ("rusqlite", &["import"], &[]),
     ("sled", &["store"], &[]),

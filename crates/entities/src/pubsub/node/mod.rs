@@ -140,6 +140,7 @@ impl Entity for ServiceNode {
         if matches!(event, Event::Forward(_) | Event::Relay(_) | Event::Command(..)) {
             self.expire(now, effects);
         }
+        let expired = effects.writes().len();
         match event {
             Event::Forward(forward) => self.forwarded(now, forward, effects),
             Event::Relay(stanza) => self.relayed(now, &stanza, effects),
@@ -147,7 +148,7 @@ impl Entity for ServiceNode {
             Event::Rows(token, rows) => self.found(now, token, rows, effects),
             Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
             Event::Timer(timer::SETTLE) => self.settle(now, effects),
-            Event::Timer(timer::EXPIRE) => self.expiry_runs_out(now, effects),
+            Event::Timer(timer::EXPIRE) => return self.expiry_runs_out(now, effects),
             Event::Command(ask, Command::Deliver(delivery)) => {
                 let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
                     self.relayed(now, &delivery.stanza, effects);
@@ -160,7 +161,10 @@ impl Entity for ServiceNode {
                 let reply = match Special::decode(it.payload().as_ref()) {
                     Some(Special::Erase(_)) => self.erase(now, &it, effects),
                     Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
-                    Some(Special::Portion(portion)) => answer(self, now, &it, &portion, effects),
+                    Some(Special::Portion(portion)) => {
+                        let reply = answer(self, now, &it, &portion, effects);
+                        return effects.reply(ask, reply);
+                    }
                     _ => Reply::NotFound,
                 };
                 effects.reply(ask, reply);
@@ -168,6 +172,7 @@ impl Entity for ServiceNode {
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
             _ => {}
         }
+        self.watch_use(expired, effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {

@@ -9,8 +9,8 @@ use crate::pubsub::model::{Config, Home, Node};
 use crate::stored;
 use crate::transfer::{IMPORTED, Imported, Importer, Notes, Stage, Taken, invalid_address};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, Effects, Now};
-use stentor_transfer::Piece;
+use stentor_engine::{Collection, Effects, Now, Write};
+use stentor_transfer::{Kind, Piece, Renewal};
 use stentor_xmpp::{BareJid, Jid};
 
 /// The data that a node exports.
@@ -83,12 +83,49 @@ impl Importer for ServiceNode {
     fn finish(&mut self, now: Now, _: Option<&Piece>, _: &mut Vec<String>, effects: &mut Effects) {
         let founder = self.owners().next().unwrap_or(self.service.as_str()).to_owned();
         self.establish(now, &founder, effects);
-        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
-        let people: BTreeSet<BareJid> = named.chain(self.subscribers.people()).collect();
-        self.index(now, Vec::from_iter(people), effects);
+        self.index(now, self.named_people(), effects);
         if self.depends_on_roster() {
             self.ask_about_strangers(now, effects);
         }
         self.expire(now, effects);
+    }
+
+    fn clear(&mut self, now: Now, _: Kind, _: &Renewal, effects: &mut Effects) {
+        let people = self.named_people();
+        if self.depends_on_roster() {
+            self.needs_no_reports(now, self.roster_owner(), effects);
+        }
+        self.empty(effects);
+        self.subscribers.clear(effects);
+        self.node = Node::new(self.node.config.clone());
+        self.index(now, people, effects);
+    }
+
+    fn end_quietly(&mut self, now: Now, effects: &mut Effects) {
+        self.clear(now, Kind::Nodes, &Renewal::default(), effects);
+        self.node = Node::new(defaults());
+        self.end(now, None, effects);
+    }
+}
+
+impl ServiceNode {
+    /// Everybody with an affiliation or a subscription.
+    fn named_people(&self) -> Vec<BareJid> {
+        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
+        Vec::from_iter(named.chain(self.subscribers.people()).collect::<BTreeSet<_>>())
+    }
+
+    /// Notes a use if the writes from this position on change the node.
+    pub(super) fn watch_use(&mut self, from: usize, effects: &mut Effects) {
+        let is_change = |write: &Write| match write {
+            Write::Put { collection: NODE, key, .. } => &**key == "node",
+            Write::Put { collection, .. } | Write::Delete { collection, .. } => {
+                [ITEMS, SUBSCRIBERS].contains(collection)
+            }
+            _ => false,
+        };
+        if self.imported.is_some() && effects.writes().iter().skip(from).any(is_change) {
+            self.note_use(effects);
+        }
     }
 }

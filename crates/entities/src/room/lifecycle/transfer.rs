@@ -13,7 +13,7 @@ use crate::transfer::{Imported, Importer, Notes, Stage, Taken, invalid_address, 
 use crate::{Archive, protocol, stored};
 use std::sync::LazyLock;
 use stentor_engine::{Collection, Effects, Now, Record};
-use stentor_transfer::{Message, Piece};
+use stentor_transfer::{Kind, Message, Piece, Renewal};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The data that a room exports.
@@ -109,6 +109,7 @@ impl Importer for Room {
     fn finish(&mut self, now: Now, last: Option<&Piece>, _: &mut Vec<String>, effects: &mut Effects) {
         self.secret = match last {
             Some(Piece::OccupantKey(key)) => Secret::stored(key),
+            _ if self.stage.exists() => std::mem::take(&mut self.secret),
             _ => Secret::new(&self.hosts.seed, &self.jid, now.unix),
         };
         self.make_ids(now, effects);
@@ -116,6 +117,26 @@ impl Importer for Room {
         (self.stage, self.founded) = (super::Stage::Locked, now.unix);
         effects.delete(ROOM, "destroyed");
         self.unlock(now, effects);
+    }
+
+    fn clear(&mut self, now: Now, kind: Kind, _: &Renewal, effects: &mut Effects) {
+        match kind {
+            Kind::Nodes => _ = self.import_by_listener(now, &Piece::Card("<vCard/>".to_owned()), effects),
+            Kind::Subject => {
+                self.subject = None;
+                self.put_subject(effects);
+            }
+            Kind::Affiliations => {
+                for person in self.affiliations.people() {
+                    self.set_affiliation(now, &person, Affiliated::new(Affiliation::None), effects);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn end_quietly(&mut self, now: Now, effects: &mut Effects) {
+        self.end(now, effects);
     }
 }
 

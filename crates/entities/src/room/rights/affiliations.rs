@@ -96,6 +96,11 @@ impl Affiliations {
         Affiliated { nick, ..Affiliated::new(affiliation) }
     }
 
+    /// Everybody with an affiliation.
+    pub(crate) fn people(&self) -> Vec<BareJid> {
+        self.people.keys().cloned().collect()
+    }
+
     /// Everybody with this affiliation.
     pub(crate) fn list(&self, affiliation: Affiliation) -> impl Iterator<Item = (&BareJid, &Affiliated)> {
         let people = self.people.iter().map(|(person, affiliated)| (person, &**affiliated));

@@ -26,6 +26,16 @@ pub(crate) fn exported_contact(record: &Record) -> Option<Vec<(u64, Piece)>> {
 }
 
 impl User {
+    /// Removes all contacts and requests. Whatever groups give stays.
+    pub(crate) fn clear_contacts(&mut self, now: Now, effects: &mut Effects) {
+        for jid in Vec::from_iter(self.roster.iter().map(|item| item.jid.clone())) {
+            match self.roster.shares(&jid) {
+                [] => self.forget_item(now, &jid, effects),
+                _ => self.change_item(now, Item::new(jid), false, effects),
+            }
+        }
+    }
+
     /// Stores an imported contact.
     pub(crate) fn import_contact(&mut self, now: Now, contact: &Contact, effects: &mut Effects) -> Taken {
         let mut item = Item::new(BareJid::parse(&contact.jid).map_err(invalid_address)?);

@@ -24,4 +24,4 @@ pub(crate) use stranded::Stranded;
 pub(crate) use xep_0280_carbons::{FEATURE as CARBONS, Uncopied};
 pub(crate) use xep_0313_archive::FEATURE as ARCHIVE;
 pub(crate) use xep_0359_stanza_ids::{FEATURE as STANZA_IDS, add_stanza_id, strip_forged, strip_own};
-pub(crate) use xep_0441_preferences::{FEATURE as ARCHIVE_PREFERENCES, Preferences};
+pub(crate) use xep_0441_preferences::{FEATURE as ARCHIVE_PREFERENCES, PREFERENCES, Preferences};

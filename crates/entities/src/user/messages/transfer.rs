@@ -5,9 +5,9 @@ use crate::mail::entry::{Entry, For, Way};
 use crate::stanza::xep_0203_delay;
 use crate::transfer::{Taken, append_entry, read_message};
 use crate::user::User;
-use stentor_engine::{Effects, Now};
+use stentor_engine::{Effects, LogId, Now};
 use stentor_transfer::Message;
-use stentor_xmpp::Jid;
+use stentor_xmpp::{Jid, Stanza};
 
 impl User {
     /// Appends an imported message to the log, with its old time and id.
@@ -45,5 +45,22 @@ impl User {
             self.mail.close(id, |range| waiting.range(range.clone()).next().is_some());
         }
         Ok(())
+    }
+
+    /// Settles the waiting messages that the old server has delivered since an earlier run.
+    pub(crate) fn settle_delivered(&mut self, now: Now, entries: &[u64], effects: &mut Effects) {
+        entries.iter().for_each(|id| _ = self.inbox.take(LogId(*id)));
+        self.settle_taken();
+        self.write_settled(now, effects);
+    }
+
+    /// Lets an archived message wait. The old server had sent it to a client, which never acknowledged it.
+    pub(crate) fn wait_again(&mut self, now: Now, message: &Message, id: LogId) {
+        let Ok(stanza) = Stanza::parse(&message.xml) else { return };
+        if !self.inbox.waiting.contains_key(&id) {
+            let entry = Entry { is_archived: true, ..Entry::new(now, Way::In(For::Any), stanza) };
+            self.inbox.recover(id, &entry, message.xml.len());
+            self.mail.reopen(id);
+        }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) const FEATURE: Feature = Feature {
 };
 
 /// The name of their record, in the collection `state`.
-const PREFERENCES: &str = "archive";
+pub(crate) const PREFERENCES: &str = "archive";
 /// Addresses in both lists.
 const ADDRESSES_MAX: usize = 1_000;
 

@@ -2,6 +2,7 @@
 
 use super::resource::Resource;
 use crate::standing::Stopped;
+use crate::transfer::Importer;
 use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
@@ -54,6 +55,7 @@ impl User {
         // Most users have one or two resources. By default, the list would reserve room for four, of 200 bytes each.
         self.resources.reserve_exact(1);
         self.resources.push(resource);
+        self.note_use(effects);
         self.tell(now, Fact::ClientAwake(jid.resource()), effects);
         effects.session(session, ToSession::Bound { attachment, jid });
     }

@@ -157,9 +157,10 @@ fn import_makes_no_event() {
         ),
         (Owner::Room(room.into()), vec![message(&format!("{room}/j"), "groupchat")]),
     ] {
-        let portion = Portion { source: "s".to_owned(), from: 0, pieces, is_last: true };
+        let portion =
+            Portion { source: "s".to_owned(), from: 0, pieces, is_last: true, ..Portion::default() };
         let reply = scene.asks_entity(transfer::key_of(&owner).unwrap(), transfer::request(&portion));
-        assert_eq!(transfer::progress_in(&reply.unwrap()), Some(Progress::Finished));
+        assert_eq!(transfer::progress_in(&reply.unwrap()).unwrap().0, Progress::Finished);
     }
     scene.passes(60);
     scene.crashes();

@@ -1,7 +1,8 @@
 //! The domains in the sources of an import, and the settings that they need here.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use stentor_admin::cli::{Failure, Terminal};
 use stentor_admin::operations::transfer::{Describe, DomainFacts};
@@ -9,7 +10,7 @@ use stentor_entities::transfer::Rehearsal;
 use stentor_entities::{Archive, Hosts, Profile, UserLimits};
 use stentor_transfer::{Credentials, Owner};
 
-use super::server::call;
+use super::server::{call, lock};
 
 /// The hash functions of SCRAM, the strongest first.
 const HASHES: [&str; 3] = ["SHA-512", "SHA-256", "SHA-1"];
@@ -22,24 +23,34 @@ pub(super) struct Domain {
     /// The settings for rehearsals.
     pub hosts: Arc<Hosts>,
     /// The hash functions for which some account has no keys.
-    lacking: BTreeSet<&'static str>,
+    lacking: Mutex<BTreeSet<&'static str>>,
 }
 
 impl Domain {
     /// Takes note of an account's password. A clear one gets keys for all hash functions.
-    pub(super) fn note(&mut self, credentials: &Credentials) {
+    pub(super) fn note(&self, credentials: &Credentials) {
         if credentials.password.is_none() && !credentials.keys.is_empty() {
-            self.lacking.extend(HASHES.into_iter().filter(|hash| !credentials.keys.contains_key(*hash)));
+            lock(&self.lacking)
+                .extend(HASHES.into_iter().filter(|hash| !credentials.keys.contains_key(*hash)));
         }
     }
 
     /// The setting without which some clients cannot log in, if the domain lacks it.
     fn mechanisms(&self) -> Option<String> {
-        let is_needed = self.facts.hashes.iter().any(|offered| self.lacking.contains(offered.as_str()));
-        let common = HASHES.into_iter().filter(|hash| !self.lacking.contains(hash));
+        let lacking = lock(&self.lacking);
+        let is_needed = self.facts.hashes.iter().any(|offered| lacking.contains(offered.as_str()));
+        let common = HASHES.into_iter().filter(|hash| !lacking.contains(hash));
         let common: Vec<String> = common.map(|hash| format!("\"SCRAM-{hash}\"")).collect();
         let list = if common.is_empty() { "\"PLAIN\"".to_owned() } else { common.join(", ") };
         is_needed.then(|| format!("mechanisms = [{list}]"))
+    }
+}
+
+fn role_of(owner: &Owner) -> &'static str {
+    match owner {
+        Owner::Account(_) | Owner::Host(_) | Owner::Group(_) => "accounts",
+        Owner::Room(_) => "rooms",
+        Owner::Node { .. } => "nodes",
     }
 }
 
@@ -48,17 +59,15 @@ impl Domain {
 pub(super) struct Domains(BTreeMap<(&'static str, String), Domain>);
 
 impl Domains {
-    /// The domain of an owner, whose address is valid.
-    pub(super) fn of(&mut self, owner: &Owner, terminal: &mut Terminal) -> Result<&mut Domain, Failure> {
-        let role = match owner {
-            Owner::Account(_) | Owner::Host(_) | Owner::Group(_) => "accounts",
-            Owner::Room(_) => "rooms",
-            Owner::Node { .. } => "nodes",
-        };
-        let vacant = match self.0.entry((role, owner.domain().to_owned())) {
-            std::collections::btree_map::Entry::Occupied(known) => return Ok(known.into_mut()),
-            std::collections::btree_map::Entry::Vacant(vacant) => vacant,
-        };
+    /// The domain of an owner, if it was added.
+    pub(super) fn of(&self, owner: &Owner) -> Option<&Domain> {
+        self.0.get(&(role_of(owner), owner.domain().to_owned()))
+    }
+
+    /// Adds the domain of an owner, whose address is valid.
+    pub(super) fn add(&mut self, owner: &Owner, terminal: &Terminal) -> Result<(), Failure> {
+        let role = role_of(owner);
+        let Entry::Vacant(vacant) = self.0.entry((role, owner.domain().to_owned())) else { return Ok(()) };
         let facts =
             call(terminal, &Describe { domain: stentor_admin::inputs::Domain(owner.domain().to_owned()) })?;
         let archive = facts
@@ -71,12 +80,13 @@ impl Domains {
             ..UserLimits::default()
         };
         let hosts = Rehearsal::hosts(owner, Profile { archive, ..Profile::default() }, limits);
-        Ok(vacant.insert(Domain {
+        vacant.insert(Domain {
             is_served: facts.role.as_deref() == Some(role),
             facts,
             hosts,
-            lacking: BTreeSet::new(),
-        }))
+            lacking: Mutex::default(),
+        });
+        Ok(())
     }
 
     /// The settings that make the server have all domains.

@@ -1,33 +1,35 @@
-//! `stentor import`. Every portion is first rehearsed in this process, which finds what the server will leave out. So a
-//! dry run, an import and its continuation all report the same.
+//! `stentor import`: it reads the sources, checks their domains, and keeps several owners under way.
 
-use std::fs::File;
-use std::io::Read;
+use std::mem::discriminant;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{Failure, Terminal};
 use stentor_admin::inputs::Domain as DomainName;
-use stentor_admin::operations::{transfer, upgrade};
-use stentor_admin::{Context, ControlErrorKind};
+use stentor_admin::limits::CONTROL_CONNECTIONS_MAX;
+use stentor_admin::operations::upgrade;
 use stentor_engine::FormatLevel;
-use stentor_entities::transfer::{Rehearsal, Remark, key_of};
-use stentor_import::{Options, Report, Source, Spool};
-use stentor_transfer::{FileAnswer, FileRequest, Owner, PART_BYTES, Piece, Portion, Progress};
+use stentor_entities::transfer::key_of;
+use stentor_import::{Earlier, Error, Options, Source, Spool};
+use stentor_transfer::Owner;
 
-use super::domains::{Domain, Domains};
+use super::domains::Domains;
+use super::owner::Run;
 use super::postgres::Postgres;
-use super::server::{Stop, Ticker, ask, ask_files, call};
+use super::renewal::Server;
+use super::server::{Stop, Ticker, call, lock};
 use super::summary::Summary;
-use crate::cli::files::failure;
+
+/// Owners that are under way at once. Each has a thread and a connection. Some connections stay for other commands.
+const OWNERS_MAX: usize = CONTROL_CONNECTIONS_MAX - 4;
 
 /// `stentor import`
 #[derive(Debug, Args)]
 pub struct ImportArguments {
-    /// Prosody's data folder, SQLite file or groups file, a dump of ejabberd, the postgresql:// URL of either's database, or a file
-    /// or folder of XEP-0227
+    /// Prosody's data folder, SQLite file or groups file, a dump of ejabberd, the postgresql:// or mysql:// URL of either's
+    /// database, or a file or folder of XEP-0227
     #[arg(value_name = "SOURCE", required = true)]
     sources: Vec<PathBuf>,
     /// The uploaded files: Prosody's data folder, or the docroot of ejabberd
@@ -44,17 +46,6 @@ pub struct ImportArguments {
     dry_run: bool,
 }
 
-/// An import under way.
-struct Run<'a> {
-    terminal: &'a mut Terminal,
-    spool: &'a Spool,
-    ticker: Ticker,
-    is_dry: bool,
-    is_audited: bool,
-    summary: Summary,
-    pieces: u64,
-}
-
 pub(in crate::cli) fn run(arguments: &ImportArguments, terminal: &mut Terminal) -> Result<(), Failure> {
     // Reading can take long, and would be in vain without a server.
     terminal.connect()?;
@@ -64,198 +55,117 @@ pub(in crate::cli) fn run(arguments: &ImportArguments, terminal: &mut Terminal) 
     summary.report.check_damage().map_err(|error| Stop::from(error).0)
 }
 
-fn source(path: &Path) -> Result<Source, stentor_import::Error> {
+fn source(path: &Path) -> Result<Source, Error> {
     let url = path.to_string_lossy();
     match url.split_once("://") {
         Some(("postgresql" | "postgres", _)) => Ok(Source::Database(Box::new(Postgres::open(&url)?))),
+        #[cfg(feature = "mysql")]
+        Some(("mysql" | "mariadb", rest)) => Ok(Source::Database(Box::new(super::mysql::MySql::open(rest)?))),
+        #[cfg(not(feature = "mysql"))]
+        Some(("mysql" | "mariadb", _)) => Err(Error::unreadable(
+            "MySQL",
+            "this program was compiled without its driver. Use the package or the image, or compile with --features mysql",
+        )),
         // The rest of a URL can have a password.
-        Some((scheme, _)) if !path.exists() => Err(stentor_import::Error::unreadable(
+        Some((scheme, _)) if !path.exists() => Err(Error::unreadable(
             format!("the URL with {scheme}://"),
-            "only postgresql:// can be read. From MySQL or another database, let the old server write XEP-0227",
+            "only postgresql:// and mysql:// can be read. From another database, let the old server write XEP-0227",
         )),
         _ => Ok(Source::Path(path.to_owned())),
     }
 }
 
-fn import(arguments: &ImportArguments, terminal: &mut Terminal) -> Result<Summary, Stop> {
+fn import(arguments: &ImportArguments, terminal: &Terminal) -> Result<Summary, Stop> {
     let sources = arguments.sources.iter().map(|path| source(path)).collect::<Result<_, _>>()?;
+    let is_renewable = call(terminal, &upgrade::Status {})?.level >= FormatLevel::V3.number();
     let options = Options {
         uploads: arguments.uploads.clone(),
         domain: arguments.domain.as_ref().map(ToString::to_string),
-        skips_logouts: call(terminal, &upgrade::Status {})?.level < FormatLevel::V3.number(),
+        skips_logouts: !is_renewable,
     };
-    let ticker = Ticker::new(terminal.output);
-    let (spool, report) =
-        stentor_import::read(sources, &options, &|count| ticker.tick(|| format!("read {count} things")))?;
+    let (ticker, server) = (Ticker::new(terminal.output), Server(terminal));
+    let earlier = is_renewable.then_some::<&dyn Earlier>(&server);
+    let progress = |count| ticker.tick(|| format!("read {count} things"));
+    let (spool, report) = stentor_import::read(sources, &options, earlier, &progress)?;
     if !arguments.dry_run {
         report.check_damage()?;
     }
 
-    let reason_against = |owner: &Owner| match key_of(owner).map(|_| owner.domain().parse::<DomainName>()) {
-        _ if arguments.skip.iter().any(|domain| domain == owner.domain()) => {
-            Some("everything of it: --skip names its domain")
-        }
-        Some(Ok(_)) => None,
-        _ => Some("everything of it: its address is invalid"),
-    };
-    let mut domains = Domains::default();
-    each_owner(&spool, |owner| match reason_against(owner) {
-        None => Ok(domains.of(owner, terminal).map(drop)?),
-        Some(_) => Ok(()),
-    })?;
-    if !arguments.dry_run && !domains.unserved().is_empty() {
-        let settings = domains.unserved().join("\n  ");
-        let message =
-            format!("nothing was imported. Leave out a domain with --skip, or configure:\n  {settings}");
-        return Err(Failure::new(ControlErrorKind::Refused, message).into());
-    }
-
-    let (summary, is_dry) = (Summary { report, ..Summary::default() }, arguments.dry_run);
-    let mut run = Run { terminal, spool: &spool, ticker, is_dry, is_audited: is_dry, summary, pieces: 0 };
-    let done = each_owner(&spool, |owner| {
-        match reason_against(owner) {
-            Some(reason) => run.summary.report.leave_out(owner, reason),
-            None => {
-                let domain = domains.of(owner, run.terminal)?;
-                run.owner(owner, domain)?;
-            }
-        }
-        Ok(())
-    });
+    let mut summary = Summary { report, ..Summary::default() };
+    let domains = domains(&spool, arguments, terminal, &mut summary)?;
+    let spool = Mutex::new(spool);
+    let run = Run::new(terminal, &spool, summary, arguments.dry_run, is_renewable);
+    let done =
+        each_owner(&spool, |owner| domains.of(owner).map_or(Ok(()), |domain| run.owner(owner, domain)));
     done.map_err(|Stop(failure)| Failure {
         message: format!("{}\nthe same command continues the import", failure.message),
         ..failure
     })?;
-    let notes = domains.notes(run.summary.report.counts.contains_key("files"));
-    Ok(Summary { settings: domains.settings(), notes, ..run.summary })
+    let summary = run.into_summary();
+    let mut notes = domains.notes(summary.report.counts.contains_key("files"));
+    if !is_renewable {
+        notes.push(
+            "A second run can bring changes only if `stentor cluster upgrade finish` precedes the first."
+                .to_owned(),
+        );
+    }
+    Ok(Summary { settings: domains.settings(), notes, ..summary })
 }
 
-fn changed_meanwhile(owner: &Owner) -> Failure {
-    Failure::new(ControlErrorKind::Conflict, format!("another import has changed {owner} meanwhile"))
-}
-
-fn each_owner(spool: &Spool, mut take: impl FnMut(&Owner) -> Result<(), Stop>) -> Result<(), Stop> {
-    let mut last = None;
+/// The domains of all owners that are imported. The other owners are noted.
+fn domains(
+    spool: &Spool,
+    arguments: &ImportArguments,
+    terminal: &Terminal,
+    summary: &mut Summary,
+) -> Result<Domains, Stop> {
+    let (mut domains, mut last) = (Domains::default(), None);
     while let Some(owner) = spool.owner_after(last.as_ref())? {
-        take(&owner)?;
+        if arguments.skip.iter().any(|domain| domain == owner.domain()) {
+            summary.report.leave_out(&owner, "everything of it: --skip names its domain");
+        } else if key_of(&owner).is_none()
+            || domains.of(&owner).is_none() && owner.domain().parse::<DomainName>().is_err()
+        {
+            summary.report.leave_out(&owner, "everything of it: its address is invalid");
+        } else {
+            domains.add(&owner, terminal)?;
+        }
         last = Some(owner);
     }
-    Ok(())
+    if arguments.dry_run || domains.unserved().is_empty() {
+        return Ok(domains);
+    }
+    let settings = domains.unserved().join("\n  ");
+    let message =
+        format!("nothing was imported. Leave out a domain with --skip, or configure:\n  {settings}");
+    Err(Failure::new(ControlErrorKind::Refused, message).into())
 }
 
-impl Run<'_> {
-    fn owner(&mut self, owner: &Owner, domain: &mut Domain) -> Result<(), Stop> {
-        let Some(mut rehearsal) = Rehearsal::new(owner, &domain.hosts) else { return Ok(()) };
-        let (spool, mut progress) = (self.spool, Progress::Stored(0));
-        spool.portions(owner, |portion| {
-            if domain.is_served {
-                progress = self.send(owner, &portion, progress)?;
-            }
-            if progress != Progress::Exists {
-                if let Some(Piece::Credentials(credentials)) = portion.pieces.last() {
-                    domain.note(credentials);
-                }
-                self.note(owner, &portion, rehearsal.take(Context::now(), &portion));
-            }
-            self.pieces += portion.pieces.len() as u64;
-            self.ticker.tick(|| format!("{} of about {} things, at {owner}", self.pieces, spool.added()));
-            Ok::<_, Stop>(())
-        })?;
-        if !self.is_dry && matches!(progress, Progress::Stored(_)) {
-            return Err(changed_meanwhile(owner).into());
-        } else if progress == Progress::Exists {
-            self.summary
-                .report
-                .leave_out(owner, "everything of it: it exists here already, and was not changed");
-            return Ok(());
-        }
-        self.summary.imported_before += u64::from(progress == Progress::FinishedBefore);
-        self.summary.report.count_owner(owner);
-        self.files(owner, domain)
-    }
-
-    /// Brings a portion to the server, unless `progress` shows that it is there. A dry run only asks for the progress.
-    fn send(&mut self, owner: &Owner, portion: &Portion, progress: Progress) -> Result<Progress, Failure> {
-        let question =
-            Portion { source: portion.source.clone(), from: u64::MAX, pieces: Vec::new(), is_last: false };
-        let sent = match progress {
-            _ if self.is_dry && portion.from == 0 => &question,
-            Progress::Stored(stored) if !self.is_dry && stored == portion.from => portion,
-            _ => return Ok(progress),
+/// Calls `take` with each owner, on several threads. The owners of one kind are finished before the next kind begins.
+/// After a failure no further owner begins.
+fn each_owner(spool: &Mutex<Spool>, take: impl Fn(&Owner) -> Result<(), Stop> + Sync) -> Result<(), Stop> {
+    let next = Mutex::new(lock(spool).owner_after(None).map_err(Stop::from));
+    loop {
+        let Ok(Some(kind)) = lock(&next).as_ref().map(|next| next.as_ref().map(discriminant)).map_err(drop)
+        else {
+            break;
         };
-        let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
-        let is_continued = std::mem::replace(&mut self.is_audited, true);
-        match ask(self.terminal, &transfer::Import { json, is_continued })? {
-            Progress::Stored(stored) if !self.is_dry && (portion.is_last || stored <= portion.from) => {
-                Err(changed_meanwhile(owner))
+        let advance = || {
+            let mut next = lock(&next);
+            let owner = next.as_mut().ok()?.take_if(|owner| discriminant(owner) == kind)?;
+            *next = lock(spool).owner_after(Some(&owner)).map_err(Stop::from);
+            Some(owner)
+        };
+        let work = || {
+            if let Err(stop) = std::iter::from_fn(advance).try_for_each(|owner| take(&owner)) {
+                *lock(&next) = Err(stop);
             }
-            progress => Ok(progress),
-        }
+        };
+        std::thread::scope(|scope| {
+            // If the system refuses a thread, the others do its work.
+            (1..OWNERS_MAX).for_each(|_| drop(std::thread::Builder::new().spawn_scoped(scope, work)));
+            work();
+        });
     }
-
-    /// Counts the pieces that come, and names the others.
-    fn note(&mut self, owner: &Owner, portion: &Portion, remarks: Vec<Remark>) {
-        let (report, mut left_out) = (&mut self.summary.report, Vec::new());
-        for Remark { piece: at, text, is_left_out } in remarks {
-            let Some(piece) = at.and_then(|at| portion.pieces.get(at)) else {
-                report.change(owner, &text);
-                continue;
-            };
-            let (name, reason) =
-                (Report::name(owner, piece), format!("{}: {text}", Report::kind(owner, piece)));
-            if is_left_out {
-                report.leave_out(name, &reason);
-                left_out.extend(at);
-            } else {
-                report.change(name, &reason);
-            }
-        }
-        let stored = portion.pieces.iter().enumerate().filter(|(at, _)| !left_out.contains(at));
-        stored.for_each(|(_, piece)| report.count_piece(owner, piece));
-    }
-
-    fn files(&mut self, owner: &Owner, domain: &Domain) -> Result<(), Stop> {
-        let (spool, mut total) = (self.spool, 0);
-        let account = key_of(owner).map(|key| key.jid().to_string()).unwrap_or_default();
-        spool.files(owner, |slot, path| {
-            if domain.facts.file_days.is_none() {
-                self.summary.report.leave_out(
-                    path,
-                    "files: this server has no uploads; they need web.listen and [host.upload]",
-                );
-                return Ok(());
-            }
-            let bytes = self.file(&account, slot, Path::new(path))?;
-            self.ticker.tick(|| format!("{} of about {} things, at {owner}", self.pieces, spool.added()));
-            (self.pieces, total) = (self.pieces + 1, total + bytes);
-            self.summary.report.count("files", 1);
-            Ok::<_, Stop>(())
-        })?;
-        if total > domain.facts.file_bytes_max {
-            let reason = "its files exceed upload.account_bytes_max, so its next upload deletes some of them";
-            self.summary.report.change(owner, reason);
-        }
-        Ok(())
-    }
-
-    /// Brings a file to the server, and returns its size. A dry run only opens it.
-    fn file(&mut self, account: &str, slot: &str, path: &Path) -> Result<u64, Failure> {
-        let failed = |error: std::io::Error| failure(path, &error);
-        let mut file = File::open(path).map_err(failed)?;
-        let (bytes, mut offset) = (file.metadata().map_err(failed)?.len(), 0);
-        if self.is_dry {
-            return Ok(bytes);
-        }
-        loop {
-            let mut part = Vec::new();
-            file.by_ref().take(PART_BYTES as u64).read_to_end(&mut part).map_err(failed)?;
-            let (account, slot) = (account.to_owned(), slot.to_owned());
-            let request = FileRequest::Write { account, slot, bytes, offset, part: STANDARD.encode(&part) };
-            match ask_files(self.terminal, &request)? {
-                FileAnswer::Stored => return Ok(bytes),
-                _ if part.is_empty() => return Err(failed(std::io::ErrorKind::UnexpectedEof.into())),
-                _ => offset += part.len() as u64,
-            }
-        }
-    }
+    std::mem::replace(&mut *lock(&next), Ok(None)).map(drop)
 }

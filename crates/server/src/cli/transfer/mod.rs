@@ -4,7 +4,11 @@
 mod domains;
 mod export;
 mod import;
+#[cfg(feature = "mysql")]
+mod mysql;
+mod owner;
 mod postgres;
+mod renewal;
 mod server;
 mod summary;
 

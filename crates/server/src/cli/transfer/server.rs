@@ -1,6 +1,6 @@
 //! The running server, as both commands use it.
 
-use std::cell::Cell;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
@@ -37,9 +37,15 @@ impl From<stentor_import::Error> for Stop {
 
 /// Calls an operation, and repeats it while its outcome is unknown. All steps of a transfer are safe to repeat.
 #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do, and is no arbiter")]
-pub(super) fn call<O: Operation>(terminal: &mut Terminal, operation: &O) -> Result<O::Output, Failure> {
+pub(super) fn call<O: Operation>(terminal: &Terminal, operation: &O) -> Result<O::Output, Failure> {
+    // `Terminal::call` would need the terminal for itself, and several threads share it.
+    let attempt = || -> Result<O::Output, Failure> {
+        let output =
+            terminal.connect()?.ask(&O::ABOUT, json!(operation), &|text| terminal.output.progress(text))?;
+        serde_json::from_value(output).map_err(|_| unexpected())
+    };
     for _ in 1..ATTEMPTS_MAX {
-        match terminal.call(operation) {
+        match attempt() {
             Err(Failure {
                 kind: FailureKind::Refused(ControlErrorKind::Fault | ControlErrorKind::TimedOut),
                 ..
@@ -49,19 +55,19 @@ pub(super) fn call<O: Operation>(terminal: &mut Terminal, operation: &O) -> Resu
             answer => return answer,
         }
     }
-    terminal.call(operation)
+    attempt()
 }
 
 /// The same for an operation whose answer is the JSON of a type.
 pub(super) fn ask<T: DeserializeOwned>(
-    terminal: &mut Terminal,
+    terminal: &Terminal,
     operation: &impl Operation<Output = serde_json::Value>,
 ) -> Result<T, Failure> {
     serde_json::from_value(call(terminal, operation)?).map_err(|_| unexpected())
 }
 
 /// Asks the place of uploaded files.
-pub(super) fn ask_files(terminal: &mut Terminal, request: &FileRequest) -> Result<FileAnswer, Failure> {
+pub(super) fn ask_files(terminal: &Terminal, request: &FileRequest) -> Result<FileAnswer, Failure> {
     ask(terminal, &transfer::File { json: json!(request).to_string(), is_continued: true })
 }
 
@@ -70,18 +76,50 @@ pub(super) fn unexpected() -> Failure {
     Failure::new(ControlErrorKind::Fault, "the server's version does not fit this command")
 }
 
+/// Locks a value that threads share. A panic of one ends the command anyway.
+pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Prints the progress now and then.
-pub(super) struct Ticker(Output, Cell<Instant>);
+pub(super) struct Ticker(Output, Mutex<Instant>);
 
 impl Ticker {
     pub(super) fn new(output: Output) -> Self {
-        Self(output, Cell::new(Instant::now()))
+        Self(output, Mutex::new(Instant::now()))
     }
 
     pub(super) fn tick(&self, line: impl FnOnce() -> String) {
-        if self.1.get().elapsed() >= PROGRESS_PAUSE {
-            self.1.set(Instant::now());
+        let mut last = lock(&self.1);
+        if last.elapsed() >= PROGRESS_PAUSE {
+            *last = Instant::now();
             self.0.progress(&line());
+        }
+    }
+}
+
+/// How far a work is that has taken `elapsed` so far, and the time that is left at this pace.
+pub(super) fn progress(done: u64, total: u64, elapsed: Duration) -> String {
+    let seconds = elapsed.as_secs_f64() * total.saturating_sub(done) as f64 / done.max(1) as f64;
+    let left = match seconds.ceil() as u64 {
+        seconds @ ..100 => format!("{seconds} s"),
+        seconds @ ..6_000 => format!("{} min", seconds.div_ceil(60)),
+        seconds => format!("{} h {} min", seconds / 3_600, seconds % 3_600 / 60),
+    };
+    format!("{done} of about {total} things, about {left} left")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_names_the_time_left() {
+        for (done, seconds, left) in
+            [(50, 10, "10 s"), (10, 20, "3 min"), (1, 100, "2 h 45 min"), (120, 5, "0 s")]
+        {
+            let expected = format!("{done} of about 100 things, about {left} left");
+            assert_eq!(progress(done, 100, Duration::from_secs(seconds)), expected);
         }
     }
 }

@@ -13,8 +13,11 @@ const NAMES_SHOWN: usize = 10;
 pub(super) struct Summary {
     #[serde(flatten)]
     pub report: Report,
-    /// The number of accounts, rooms and nodes that were imported before. The counts include them.
+    /// The number of accounts, rooms, nodes and groups that were imported before, and have not changed. The counts
+    /// include them.
     pub imported_before: u64,
+    /// The same for those that have changed since.
+    pub renewed: u64,
     /// The settings that the server lacks.
     pub settings: Vec<String>,
     pub notes: Vec<String>,
@@ -30,6 +33,9 @@ impl Summary {
                 "{} of these accounts, rooms and nodes were already imported.",
                 self.imported_before
             ));
+        }
+        if self.renewed > 0 {
+            counts.push(format!("{} of them had changed since an earlier run.", self.renewed));
         }
         let sections = [
             ("Sources:", sources.clone()),

@@ -1,0 +1,133 @@
+//! The MySQL or MariaDB database of the old server as a source.
+
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Opts, OptsBuilder, SslOpts, Value};
+use stentor_import::{Database, Error, Row};
+use tokio::runtime::{Builder, Runtime};
+
+/// The time limit for connecting and logging in.
+const CONNECTING: Duration = Duration::from_secs(10);
+/// The silence after which the system checks whether the server still exists.
+const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// The readers quote names with `"`. The server must also wait while this process is busy with other sources or rows.
+const SESSION: [&str; 4] = [
+    "SET NAMES utf8mb4",
+    "SET sql_mode = 'ANSI_QUOTES', net_write_timeout = 3600, wait_timeout = 86400, sql_select_limit = 18446744073709551615",
+    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+    "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
+];
+
+/// A connection within one read-only transaction.
+pub(super) struct MySql {
+    connection: Conn,
+    runtime: Runtime,
+    place: String,
+}
+
+/// Reads a URL without its scheme. The parameters and the rule for TLS are those of PostgreSQL. No error quotes the URL.
+fn options(url: &str) -> Result<Opts, &'static str> {
+    let (address, query) = url.split_once('?').unwrap_or((url, ""));
+    let given = Opts::from_url(&format!("mysql://{address}")).ok().filter(|it| it.db_name().is_some());
+    let given = given.ok_or("the URL must have the form mysql://USER@HOST:PORT/DATABASE")?;
+    let (mut is_tls, mut authorities, mut socket) = (None, None, None);
+    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+        match parameter.split_once('=') {
+            Some(("sslmode", mode @ ("disable" | "require"))) => is_tls = Some(mode == "require"),
+            Some(("sslrootcert", file)) => authorities = Some(PathBuf::from(file)),
+            Some(("socket", path)) => socket = Some(path),
+            _ => {
+                return Err("the URL may only have sslmode=disable, sslmode=require, sslrootcert and socket");
+            }
+        }
+    }
+    let host = given.ip_or_hostname().trim_matches(['[', ']']).to_owned();
+    let is_here = socket.is_some() || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    let tls = is_tls.unwrap_or(!is_here).then(|| {
+        let system =
+            || rustls_native_certs::load_native_certs().certs.iter().map(|it| it.to_vec().into()).collect();
+        let roots = authorities.map_or_else(system, |file| vec![file.into()]);
+        SslOpts::default().with_disable_built_in_roots(true).with_root_certs(roots)
+    });
+    let password = given.pass().map(str::to_owned).or_else(|| std::env::var("MYSQL_PWD").ok());
+    let options = OptsBuilder::from_opts(given).ip_or_hostname(host).pass(password).ssl_opts(tls);
+    // The driver would otherwise move to any socket that the server names.
+    Ok(options.socket(socket).prefer_socket(false).tcp_keepalive(Some(KEEPALIVE)).init(SESSION.into()).into())
+}
+
+impl MySql {
+    /// Connects. The password can be in `MYSQL_PWD`, where other users of the machine do not see it.
+    pub(super) fn open(url: &str) -> Result<Self, Error> {
+        let options = options(url).map_err(|reason| Error::unreadable("MySQL", reason))?;
+        let address = format!("{}:{}", options.ip_or_hostname(), options.tcp_port());
+        let place = format!("the MySQL database at {}", options.socket().unwrap_or(&address));
+        let failed = |reason: &dyn Display| Error::unreadable(&place, reason);
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
+        let connection =
+            runtime.block_on(async { tokio::time::timeout(CONNECTING, Conn::new(options)).await });
+        let connection =
+            connection.map_err(|_| failed(&"it does not answer"))?.map_err(|error| failed(&error))?;
+        Ok(Self { connection, runtime, place })
+    }
+}
+
+impl Database for MySql {
+    fn place(&self) -> String {
+        self.place.clone()
+    }
+
+    fn tables_statement(&self) -> &'static str {
+        "SELECT table_name AS name FROM information_schema.tables WHERE table_schema = DATABASE()"
+    }
+
+    /// The usual collations take `jurgen` and `jürgen` for the same.
+    fn exactly(&self, column: &str) -> String {
+        format!("CAST(CONVERT(\"{column}\" USING utf8mb4) AS BINARY)")
+    }
+
+    fn rows(
+        &mut self,
+        statement: &str,
+        take: &mut dyn FnMut(Row<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let failed = |error| Error::unreadable(&self.place, error);
+        let mut rows = self.runtime.block_on(self.connection.query_iter(statement)).map_err(failed)?;
+        let columns: Vec<String> = rows.columns_ref().iter().map(|it| it.name_str().into_owned()).collect();
+        while let Some(row) = self.runtime.block_on(rows.next()).map_err(failed)? {
+            // A statement that was not prepared returns each value as text.
+            let text = |at| match row.as_ref(at)? {
+                Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
+                _ => None,
+            };
+            take(Row { columns: &columns, values: &(0..columns.len()).map(text).collect::<Vec<_>>() })?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unencrypted_database_url_must_be_explicit() {
+        for (url, is_tls) in [
+            ("a:b@127.0.0.1:3306/c", Some(false)),
+            ("a@[::1]/c", Some(false)),
+            ("a@localhost/c?socket=/run/mysqld/mysqld.sock", Some(false)),
+            ("a@db.example.org/c", Some(true)),
+            ("a@db.example.org/c?sslmode=disable", Some(false)),
+            ("a@127.0.0.1/c?sslmode=require&sslrootcert=/ca.pem", Some(true)),
+            ("a@db.example.org/c?sslmode=prefer", None),
+            ("a@db.example.org/c?verify_ca=false", None),
+            ("a@127.0.0.1", None),
+        ] {
+            assert_eq!(options(url).ok().map(|it| it.ssl_opts().is_some()), is_tls, "{url}");
+        }
+    }
+}

@@ -1,0 +1,330 @@
+//! A second run of `stentor import` brings what has changed at the old server.
+
+use super::*;
+
+const RECEIVED: &str = r#"from = "romeo@example.org/a""#;
+
+fn lines(items: impl IntoIterator<Item = String>) -> String {
+    items.into_iter().map(|item| item + "\n").collect()
+}
+
+/// Juliet's archive with the messages of these numbers. Ten are within a minute.
+fn archive(numbers: impl Iterator<Item = usize>) -> String {
+    lines(numbers.map(|number| item(&format!("old-{number}"), number / 10 * 60, RECEIVED, "")))
+}
+
+/// The archived message with this number, as it waits.
+fn waiting(number: usize) -> String {
+    let id = format!(
+        r#"{{ name = "stanza-id"; attr = {{ xmlns = "urn:xmpp:sid:0"; by = "juliet@example.org"; id = "old-{number}" }} }};"#
+    );
+    item(&format!("old-{number}"), number / 10 * 60, RECEIVED, &id)
+}
+
+fn password(text: &str) -> String {
+    format!("return {{ password = {text:?} }}")
+}
+
+fn names<'a>(report: &'a Value, part: &str, words: &str) -> &'a Value {
+    let mut findings = report[part].as_object().unwrap().iter();
+    findings.find(|(reason, _)| reason.contains(words)).map_or(&Value::Null, |(_, finding)| &finding["names"])
+}
+
+fn is_disabled(server: &Server, name: &str) -> bool {
+    server.told(&["user", "show", &format!("{name}@example.org")])["disabled"].is_object()
+}
+
+#[test]
+fn messages_come_once_and_in_order() {
+    let server = Server::start(&[]);
+    let import = |server: &Server, last, offline: &[String], options: &[&str]| {
+        let files = [
+            ("example%2eorg/accounts/juliet.dat", password(PASSWORD)),
+            ("example%2eorg/archive/juliet.list", archive(1..=last)),
+            ("example%2eorg/offline/juliet.list", lines(offline.to_vec())),
+        ];
+        run(server, "import", options, &folder_with(server, &files))
+    };
+    // Message 206 had come to the queue, but not yet to the archive. Two messages have the same text, and no id.
+    let [gone, twin] = ["gone", "twin"].map(|text| item(text, 1, RECEIVED, ""));
+    import(&server, 205, &[gone, twin.clone(), waiting(3), waiting(4), waiting(206)], &[]);
+    let server = server.kill_and_restart();
+
+    // Messages 7 and 204 had gone to a client that never acknowledged them.
+    let offline = [twin.clone(), twin, waiting(4), waiting(7), waiting(204), waiting(206), waiting(600)];
+    let planned = import(&server, 600, &offline, &["--dry-run"]);
+    assert_eq!(import(&server, 600, &offline, &[]), planned);
+    assert_eq!(planned["renewed"], 1);
+    let again = import(&server, 600, &offline, &[]);
+    assert_eq!((&again["imported_before"], &again["counts"]), (&json!(1), &json!({ "accounts": 1 })));
+
+    let server = server.kill_and_restart();
+    assert_eq!(
+        archived(&server),
+        (1..=600).map(|number| format!("text of old-{number}.")).collect::<Vec<_>>()
+    );
+    let mut juliet = Client::bound(&server, address("moving"), "juliet@example.org/a");
+    juliet.send("<presence/>");
+    let got = juliet.until("text of old-600.") + &juliet.settle();
+    let mut texts: Vec<_> = got.split("text of ").skip(1).map(|it| it.split('.').next().unwrap()).collect();
+    texts.sort_unstable();
+    assert_eq!(texts, ["old-204", "old-206", "old-4", "old-600", "old-7", "twin", "twin"]);
+    assert!(got.contains("id='old-7'"), "{got}");
+    assert!(after(&mut juliet, "juliet@example.org", "old-205").contains("<first>old-206</first>"));
+}
+
+/// The export of the domain, once it has so many rooms and nodes.
+fn exported(server: &Server, rooms: u64, nodes: u64) -> String {
+    let folder = server.folder().join("export");
+    wait_for("the directories", || {
+        let _ = fs::remove_dir_all(&folder);
+        let counts = &run(server, "export", &["example.org", "--folder"], &folder)["counts"];
+        counts["rooms"] == rooms && counts["nodes of services"] == nodes
+    });
+    fs::read_to_string(folder.join("export.xml")).unwrap()
+}
+
+#[test]
+fn two_runs_give_the_same_as_one() {
+    let room =
+        |rest: &str| format!(r#"return {{ _data = {{ persistent = true; occupant_id_salt = "s"; {rest} }}"#);
+    let card = |name: &str| {
+        format!(
+            r#"return {{ {{ "{name}"; name = "FN" }}; name = "vCard"; attr = {{ xmlns = "vcard-temp" }} }}"#
+        )
+    };
+    let entry = |key: &str| {
+        format!(r#"item({{ name = "a"; attr = {{ xmlns = "urn:k" }}; key = "{key}"; when = 5 }});"#)
+    };
+    let said = |last| {
+        let from = r#"from = "hall@rooms.example.org/Mask"; type = "groupchat""#;
+        lines((1..=last).map(|number| item(&format!("said-{number}"), number * 100, from, "")))
+    };
+    let text = str::to_owned;
+    // Each file before and after. An empty one does not exist.
+    let files = [
+        ("example%2eorg/accounts/juliet.dat", password("before"), text(KEYS)),
+        ("example%2eorg/accounts/romeo.dat", KEYS.replace("salt", "disabled = true; salt"), text(KEYS)),
+        ("example%2eorg/accounts/tybalt.dat", text(KEYS), KEYS.replace("salt", "disabled = true; salt")),
+        ("example%2eorg/accounts/nurse.dat", text(""), text(KEYS)),
+        (
+            "example%2eorg/roster/juliet.dat",
+            text(r#"return { ["a@b"] = {}; ["c@b"] = {} }"#),
+            text(r#"return { ["c@b"] = { name = "C" }; ["d@b"] = {} }"#),
+        ),
+        (
+            "example%2eorg/blocklist/juliet.dat",
+            text(r#"return { ["a@b"] = 1 }"#),
+            text(r#"return { ["c@b"] = 1 }"#),
+        ),
+        ("example%2eorg/blocklist/romeo.dat", text(r#"return { ["a@b"] = 1 }"#), text("")),
+        ("example%2eorg/archive_prefs/romeo.dat", text("return { [false] = false }"), text("")),
+        (
+            "example%2eorg/cloud_notify/romeo.dat",
+            text(r#"return { a = { jid = "p.b"; node = "n" } }"#),
+            text(""),
+        ),
+        ("example%2eorg/vcard/romeo.dat", card("Romeo"), text("")),
+        ("example%2eorg/vcard/juliet.dat", card("Capulet"), card("Montague")),
+        (
+            "example%2eorg/pep/juliet.dat",
+            text("return { keys = {}; diary = {} }"),
+            text("return { keys = {} }"),
+        ),
+        ("example%2eorg/pep_keys/juliet.list", entry("1") + &entry("2"), entry("2") + &entry("3")),
+        (
+            "example%2eorg/group_info/one.dat",
+            text("return { name = 'One' }"),
+            text("return { name = 'One' }"),
+        ),
+        (
+            "example%2eorg/groups/one.dat",
+            text("return { juliet = true; romeo = true }"),
+            text("return { juliet = true; nurse = true }"),
+        ),
+        ("example%2eorg/group_info/two.dat", text("return { name = 'Two' }"), text("")),
+        ("example%2eorg/groups/two.dat", text("return { juliet = true; tybalt = true }"), text("")),
+        (
+            "rooms%2eexample%2eorg/config/hall.dat",
+            room(
+                r#"subject = "old"; subject_time = 5 }; ["juliet@example.org"] = "owner"; ["a@b"] = "member""#,
+            ),
+            room(r#"name = "Hall" }; ["juliet@example.org"] = "owner"; ["c@b"] = "outcast""#),
+        ),
+        ("rooms%2eexample%2eorg/muc_log/hall.list", said(20), said(30)),
+        ("rooms%2eexample%2eorg/config/tomb.dat", room("}"), text("")),
+        (
+            "pubsub%2eexample%2eorg/pubsub_nodes/news.dat",
+            text(r#"return { subscribers = { ["a@b"] = true } }"#),
+            text(r#"return { subscribers = { ["c@b"] = true } }"#),
+        ),
+        ("pubsub%2eexample%2eorg/pubsub_news/news.list", entry("1"), entry("2")),
+        ("pubsub%2eexample%2eorg/pubsub_nodes/olds.dat", text("return { name = 'olds' }"), text("")),
+    ];
+    let import = |server: &Server, is_after: bool| {
+        let _ = fs::remove_dir_all(server.folder().join("prosody"));
+        let files = files.iter().map(|(name, before, after)| (*name, if is_after { after } else { before }));
+        let files: Vec<_> = files.filter(|(_, content)| !content.is_empty()).collect();
+        run(server, "import", &[], &folder_with(server, &files))
+    };
+    let (twice, once) = (Server::start(&[]), Server::start(&[]));
+    import(&twice, false);
+    wait_until_listed(&twice, 9);
+    let report = import(&twice, true);
+    import(&once, true);
+    assert_eq!(exported(&twice, 1, 1), exported(&once, 1, 1));
+    assert_eq!(names(&report, "changed", "enabled again"), &json!(["romeo@example.org"]));
+    let removed = json!(["olds at pubsub.example.org", "tomb@rooms.example.org", "two@example.org"]);
+    assert_eq!(names(&report, "changed", "removed here too"), &removed);
+    assert_eq!(import(&twice, true)["renewed"], 0);
+}
+
+#[test]
+fn used_owners_stay_as_they_are() {
+    let server = Server::start(&WEB);
+    let source = prosody(&server, 3);
+    run(&server, "import", &[], &source);
+    wait_until_listed(&server, 5);
+    let mut juliet = Client::bound(&server, address("moving"), "juliet@example.org/a");
+    juliet
+        .send(&format!("<presence to='{HALL}/Jule'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    juliet.until("<subject");
+    let subscribe = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><subscribe node='news' jid='juliet@example.org'/></pubsub>";
+    assert!(ask(&mut juliet, "pubsub.example.org", "set", subscribe).contains("type='result'"));
+    // An operator's change is no use. It stays, since the old server has not changed that kind of data.
+    server.told(&["user", "disable", "romeo@example.org"]);
+    let server = server.kill_and_restart();
+
+    prosody(&server, 5);
+    fs::remove_file(source.join("rooms%2eexample%2eorg/config/hall.dat")).unwrap();
+    let upload =
+        |key: &str| format!(r#"item({{ name = "request"; key = "{key}"; with = "romeo@example.org" }});"#);
+    for (key, list) in [
+        ("firstrandom", upload("firstrandom")),
+        ("secondrandom", upload("firstrandom") + &upload("secondrandom")),
+    ] {
+        let files = [
+            ("example%2eorg/roster/romeo.dat", r#"return { ["a@b"] = {} }"#),
+            ("upload/uploads.list", &list),
+            (&format!("upload/http_file_share/{key}.bin"), "new"),
+        ];
+        let report = run(&server, "import", &[], &folder_with(&server, &files));
+        let used = json!([HALL, "juliet@example.org", "news at pubsub.example.org"]);
+        assert_eq!((names(&report, "left_out", "used here"), &report["counts"]["files"]), (&used, &json!(1)));
+    }
+    assert_eq!(archived(&server).len(), 3);
+    assert_eq!(server.told(&["user", "show", "romeo@example.org"])["contacts"], 1);
+    assert!(is_disabled(&server, "romeo"));
+    assert!(exchange(&server, &request("GET", "/file_share/secondrandom/a.txt", "", "")).ends_with("new"));
+
+    // The entity refuses too, if the use comes while the command runs.
+    let owner = json!({ "account": "juliet@example.org" });
+    let revision =
+        known(&server).into_iter().find(|it| it["contents"]["owner"] == owner).unwrap()["revision"].take();
+    assert_eq!(send(&server, &json!([owner, clearing(&revision)])), "exists");
+}
+
+/// The first portion of a renewal, which deletes the contacts.
+fn clearing(revision: &Value) -> Value {
+    let renewal = json!({ "after": revision, "replaced": ["contacts"], "records": [], "delivered": [], "waiting": {},
+        "is_removed": false });
+    json!({ "source": "broken", "from": 0, "pieces": [{ "blocked": [] }], "is_last": false, "renewal": renewal })
+}
+
+#[test]
+fn broken_second_run_is_mended() {
+    let server = Server::start(&[]);
+    let source = prosody(&server, 3);
+    run(&server, "import", &[], &source);
+    let juliet = known(&server).remove(0);
+    let owner = &juliet["contents"]["owner"];
+    assert_eq!(send(&server, &json!([owner, clearing(&json!("outdated"))])), "exists");
+    assert_eq!(send(&server, &json!([owner, clearing(&juliet["revision"])])), json!({ "stored": 1 }));
+    let server = server.kill_and_restart();
+    let contacts = || server.told(&["user", "show", "juliet@example.org"])["contacts"].take();
+    assert_eq!(contacts(), 0);
+    assert_eq!(run(&server, "import", &[], &source)["renewed"], 1);
+    assert_eq!((contacts(), archived(&server).len()), (json!(1), 3));
+}
+
+#[test]
+fn removed_accounts_are_disabled_by_their_source_only() {
+    let server = Server::start(&[]);
+    let import = |accounts: &[(&str, &str)]| {
+        let _ = fs::remove_dir_all(server.folder().join("prosody"));
+        let paths: Vec<_> =
+            accounts.iter().map(|(name, _)| format!("example%2eorg/accounts/{name}.dat")).collect();
+        let mut files: Vec<_> =
+            paths.iter().zip(accounts).map(|(path, (_, text))| (&**path, password(text))).collect();
+        files.push(("example%2eorg/archive/juliet.list", archive(1..2)));
+        run(&server, "import", &[], &folder_with(&server, &files))
+    };
+    server.account("native@example.org");
+    import(&[("juliet", "a"), ("romeo", "b"), ("nurse", "c")]);
+
+    // Another source of the same domain removes and changes nobody.
+    let other = server.folder().join("other.xml");
+    let users = "<user name='paris' password='d'/><user name='nurse' password='e'/>";
+    fs::write(
+        &other,
+        format!("<server-data xmlns='urn:xmpp:pie:0'><host jid='example.org'>{users}</host></server-data>"),
+    )
+    .unwrap();
+    let report = run(&server, "import", &[], &other);
+    assert_eq!(names(&report, "left_out", "other sources"), &json!(["nurse@example.org"]));
+    assert!(!is_disabled(&server, "romeo"));
+
+    // Juliet's archive has outlived her account.
+    let report = import(&[("nurse", "c")]);
+    assert_eq!(
+        names(&report, "changed", "disabled here"),
+        &json!(["juliet@example.org", "romeo@example.org"])
+    );
+    let disabled = || ["juliet", "romeo", "nurse", "paris", "native"].map(|name| is_disabled(&server, name));
+    assert_eq!(disabled(), [true, true, false, false, false]);
+    assert_eq!(import(&[("nurse", "c")])["changed"], json!({}));
+
+    // Somebody else has registered her name, and must not get her messages.
+    let accounts = [("juliet", "other"), ("romeo", "b"), ("nurse", "c")];
+    assert_eq!(names(&import(&accounts), "left_out", "another person"), &json!(["juliet@example.org"]));
+    assert_eq!(disabled(), [true, false, false, false, false]);
+    server.told(&["user", "remove", "juliet@example.org"]);
+    import(&accounts);
+    assert_eq!(disabled(), [false; 5]);
+}
+
+#[test]
+fn name_registered_again_inherits_no_archive() {
+    let server = Server::start(&[]);
+    let import = |text: &str, numbers| {
+        let files = [
+            ("example%2eorg/accounts/juliet.dat", password(text)),
+            ("example%2eorg/archive/juliet.list", archive(numbers)),
+        ];
+        run(&server, "import", &[], &folder_with(&server, &files))
+    };
+    import("first", 1..3);
+    // Either change alone is usual: a new password, or an archive that has expired.
+    assert_eq!([&import("second", 1..4)["renewed"], &import("second", 100..101)["renewed"]], [1, 1]);
+    assert_eq!(
+        names(&import("third", 200..201), "changed", "another person"),
+        &json!(["juliet@example.org"])
+    );
+    assert_eq!((is_disabled(&server, "juliet"), archived(&server).len()), (true, 4));
+}
+
+#[test]
+fn other_domains_are_left_alone() {
+    let server = Server::start(&[]);
+    server.told(&["domain", "add", "example.net"]);
+    let import = |names: [&str; 2], options: &[&str]| {
+        let _ = fs::remove_dir_all(server.folder().join("prosody"));
+        run(&server, "import", options, &folder_with(&server, &names.map(|name| (name, KEYS))))
+    };
+    let (juliet, romeo) = ("example%2eorg/accounts/juliet.dat", "example%2eorg/accounts/romeo.dat");
+    import([juliet, "example%2enet/accounts/paris.dat"], &[]);
+    assert_eq!(import([juliet, romeo], &[])["changed"], json!({}));
+    let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "example.net"]);
+    assert_eq!(names(&report, "changed", "disabled here"), &json!(["romeo@example.org"]));
+    assert!(server.told(&["user", "show", "paris@example.net"])["disabled"].is_null());
+}
