@@ -1,21 +1,30 @@
 //! The import and export of a group. It is one piece.
 
-use stentor_entities::groups::{Edit, Person};
-use stentor_transfer::{Group, Page, Piece, Portion, Progress};
+use stentor_entities::groups::{Edit, Imported, Person};
+use stentor_transfer::{Group, Known, Page, Piece, Portion, Progress};
 use stentor_xmpp::BareJid;
 
 use super::check_name;
 use crate::{Answer, Context, ControlError};
 
 impl Context {
-    /// Creates an imported group. Its accounts were imported before.
+    /// Creates or renews an imported group. Its accounts were imported before.
     pub async fn import_group(&self, address: &BareJid, portion: &Portion) -> Answer<Progress> {
         let head = self.stored_group(address).await?.head;
+        let (source, is_renewable) = match &head.imported {
+            Some(Imported::Hash(source)) => (Some(source), false),
+            Some(Imported::Renewable(known)) => (Some(&known.revision), !known.is_used),
+            None => (None, false),
+        };
         let group = match &portion.pieces[..] {
-            _ if head.exists && head.imported.as_ref() == Some(&portion.source) => {
-                return Ok(Progress::FinishedBefore);
+            _ if head.exists && source == Some(&portion.source) => return Ok(Progress::FinishedBefore),
+            _ if head.exists && !(is_renewable && portion.renewal.is_some()) => return Ok(Progress::Exists),
+            _ if portion.renewal.as_ref().is_some_and(|renewal| renewal.is_removed) => {
+                if head.exists {
+                    self.change_group(address, head.is_directory, Edit::Delete).await?;
+                }
+                return Ok(Progress::Finished);
             }
-            _ if head.exists => return Ok(Progress::Exists),
             [] => return Ok(Progress::Stored(0)),
             [Piece::Group(group)] => group,
             _ => return Err(ControlError::bad_request("a group is one piece")),
@@ -32,9 +41,13 @@ impl Context {
         }
         let members =
             people.into_iter().zip(names).filter_map(|(it, name)| Some(Person { name: name.clone(), ..it? }));
-        let (name, has_room, imported) = (group.name.clone(), group.has_room, Some(portion.source.clone()));
-        let edit =
-            Edit::Put { name, has_room, members: members.collect(), is_new: true, imported, entry: None };
+        let (name, has_room, revision) = (group.name.clone(), group.has_room, portion.source.clone());
+        let imported = Some(match portion.contents.clone() {
+            Some(contents) => Imported::Renewable(Box::new(Known { contents, revision, is_used: false })),
+            None => Imported::Hash(revision),
+        });
+        let (members, is_new) = (members.collect(), !head.exists);
+        let edit = Edit::Put { name, has_room, members, is_new, imported, entry: None };
         self.change_group(address, group.is_directory, edit).await?;
         Ok(Progress::Finished)
     }
