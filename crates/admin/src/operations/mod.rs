@@ -169,6 +169,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<upgrade::Finish>(),
     Entry::of::<transfer::Describe>(),
     Entry::of::<transfer::Import>(),
+    Entry::of::<transfer::Earlier>(),
     Entry::of::<transfer::File>(),
     Entry::of::<transfer::Listed>(),
     Entry::of::<transfer::Export>(),
