@@ -10,7 +10,7 @@ WORKDIR /source
 COPY . .
 # For `stentor version`: --build-arg STENTOR_COMMIT=$(git rev-parse --short HEAD)
 ARG STENTOR_COMMIT
-RUN cargo build --locked --profile dist --package stentor-server --bin stentor --features mongodb \
+RUN cargo build --locked --profile dist --package stentor-server --bin stentor --features mongodb,mysql \
     && strip target/dist/stentor
 
 FROM node:22-bookworm-slim AS chat
