@@ -1,4 +1,4 @@
-"""The servers of the trial: Debian's Prosody and ejabberd, and Stentor. Each has a folder and free ports."""
+"""The servers of the trial: Debian's Prosody, ejabberd and MariaDB, and Stentor. Each has a folder and free ports."""
 
 import contextlib
 import json
@@ -6,6 +6,7 @@ import os
 import pwd
 import shutil
 import socket
+import sqlite3
 import subprocess
 import sys
 import time
@@ -43,6 +44,13 @@ def postgresql(folder):
             return url
 
         yield create
+
+
+@contextlib.contextmanager
+def mariadb(folder):
+    """The same for MariaDB, with its default collation. It offers TLS with a certificate of its own authority."""
+    with MariaDb(folder / "mariadb").running() as server:
+        yield server.create
 
 
 class Server:
@@ -88,8 +96,36 @@ class Server:
         return False
 
 
+class MariaDb(Server):
+    PASSWORD = "made-up"
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.web_port = self.port
+        subprocess.run(
+            ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=database", "-days", "2",
+             "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE",
+             "-keyout", folder / "key.pem", "-out", folder / "cert.pem"], check=True, capture_output=True)
+        self.options = ["--no-defaults", f"--datadir={folder}/data", "--innodb-log-file-size=8M",
+                        "--innodb-flush-log-at-trx-commit=0"]
+        subprocess.run(["mariadb-install-db", *self.options, "--auth-root-authentication-method=normal",
+                        "--skip-test-db"], check=True, capture_output=True)
+
+    def command(self):
+        return ["/usr/sbin/mariadbd", *self.options, "--bind-address=127.0.0.1", f"--port={self.port}",
+                f"--socket={self.folder}/socket", "--character-set-server=utf8mb4", "--skip-name-resolve",
+                f"--ssl-cert={self.folder}/cert.pem", f"--ssl-key={self.folder}/key.pem"]
+
+    def create(self, name, schema=None):
+        statements = (f"CREATE DATABASE {name}; GRANT ALL ON {name}.* TO old@'127.0.0.1' "
+                      f"IDENTIFIED BY '{self.PASSWORD}'; USE {name}; {Path(schema).read_text() if schema else ''}")
+        subprocess.run(["mariadb", "--no-defaults", f"--socket={self.folder}/socket", "--user=root"],
+                       input=statements.encode(), check=True)
+        return f"mysql://old:{self.PASSWORD}@127.0.0.1:{self.port}/{name}"
+
+
 class Prosody(Server):
-    """`database` is None for the data folder, "sqlite", or the URL of a PostgreSQL database."""
+    """`database` is None for the data folder, "sqlite", or the URL of a database."""
 
     def __init__(self, folder, database=None):
         super().__init__(folder)
@@ -98,10 +134,14 @@ class Prosody(Server):
         storage, self.source = "", [self.data]
         if database == "sqlite":
             storage = 'storage = "sql"; sql = { driver = "SQLite3"; database = "prosody.sqlite" }'
+            # In its other modes, a reader would block Prosody's writes.
+            with contextlib.closing(sqlite3.connect(self.data / "prosody.sqlite")) as file:
+                file.execute("PRAGMA journal_mode = WAL")
             self.source = [self.data / "prosody.sqlite", "--uploads", self.data]
         elif database:
             url = urllib.parse.urlsplit(database)
-            storage = (f'storage = "sql"; sql = {{ driver = "PostgreSQL"; database = "{url.path[1:]}"; '
+            driver = "MySQL" if url.scheme == "mysql" else "PostgreSQL"
+            storage = (f'storage = "sql"; sql = {{ driver = "{driver}"; database = "{url.path[1:]}"; '
                        f'host = "{url.hostname}"; port = {url.port}; username = "{url.username}"; '
                        f'password = "{url.password}" }}')
             self.source = [database, "--uploads", self.data]
@@ -126,21 +166,26 @@ class Prosody(Server):
     def command(self):
         return ["/usr/bin/prosody", "-F", "--config", self.folder / "prosody.cfg.lua"]
 
+    def dump(self):
+        """Called before a run of the import."""
+
     def finish(self):
         """Called before the server stops."""
 
 
 class Ejabberd(Server):
-    """`database` is None for Mnesia, or the URL of a PostgreSQL database."""
+    """`database` is None for Mnesia, or the URL of a database. With `is_new`, that has the new schema."""
 
-    def __init__(self, folder, database=None):
+    def __init__(self, folder, database=None, is_new=False):
         super().__init__(folder)
         self.database = database
         self.source = [database or folder / "dump.txt", "--uploads", folder / "upload", "--domain", DOMAIN]
         storage = ""
         if database:
             url = urllib.parse.urlsplit(database)
-            storage = (f"default_db: sql\nauth_method: sql\nsql_type: pgsql\nsql_server: {url.hostname}\n"
+            kind = "mysql" if url.scheme == "mysql" else "pgsql"
+            storage = (f"default_db: sql\nauth_method: sql\nsql_type: {kind}\nsql_server: {url.hostname}\n"
+                       f"new_sql_schema: {json.dumps(is_new)}\n"
                        f"sql_port: {url.port}\nsql_database: {url.path[1:]}\nsql_username: {url.username}\n"
                        f'sql_password: "{url.password}"\nsql_pool_size: 2')
         (folder / "ejabberd.yml").write_text(f"""
@@ -204,9 +249,13 @@ modules:
         for name in ["tybalt", "stranger"]:
             self.call("srg_user_add", user=name, host=DOMAIN, group="guards", grouphost=DOMAIN)
 
-    def finish(self):
+    def dump(self):
         if not self.database:
             self.call("dump", file=str(self.folder / "dump.txt"))
+
+    def finish(self):
+        self.dump()
+        if not self.database:
             (self.folder / "xep-0227").mkdir()
             (self.folder / "xep-0227").chmod(0o777)
             self.call("export_piefxis", dir=str(self.folder / "xep-0227"))
@@ -239,6 +288,12 @@ class Stentor(Server):
 
     def command(self):
         return [*self.program, "serve"]
+
+    def take_port(self, old):
+        """From its next start on, it listens where the old server did."""
+        settings = self.folder / "stentor.toml"
+        settings.write_text(settings.read_text().replace(f':{self.port}"', f':{old.port}"'))
+        self.port = old.port
 
     def run(self, *arguments):
         done = subprocess.run([*self.program, *arguments], capture_output=True, text=True)

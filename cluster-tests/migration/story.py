@@ -22,7 +22,7 @@ JULIET, ROMEO, NURSE, TYBALT = (f"{name}@{DOMAIN}" for name in ["juliet", "romeo
 HALL, TOMB, NODES = f"hall@conference.{DOMAIN}", f"tomb@conference.{DOMAIN}", f"pubsub.{DOMAIN}"
 PICTURE = b"\x89PNG\r\n\x1a\n" + bytes(range(256))
 FILE = bytes(range(256)) * 3_000
-TEXT = "Grüße, 雪 \"quoted\" \\ <&>\nsecond line"
+TEXT = "Grüße, 雪 🌹 \"quoted\" \\ <&>\nsecond line"
 WEB = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -56,8 +56,8 @@ register_plugin(Omemo)
 
 
 class Client(slixmpp.ClientXMPP):
-    def __init__(self, server, name, keys=None, registers=False):
-        super().__init__(f"{name}@{DOMAIN}/phone", f"{name}'s wörd")
+    def __init__(self, server, name, keys=None, registers=False, password=None):
+        super().__init__(f"{name}@{DOMAIN}/phone", password or f"{name}'s wörd")
         self.address, self.ca_certs = ("127.0.0.1", server.port), server.authority
         self.enable_direct_tls = False
         self.auto_authorize, self.auto_subscribe = None, False

@@ -1,11 +1,14 @@
 """Moves from Prosody and ejabberd to Stentor, and compares what clients see before and after.
 
-The arguments are the parts to run, by default all: the names in PEERS, `to-prosody`, `to-ejabberd` and `memory`.
+The arguments are the parts to run, by default all: the names in PEERS, the same behind `live-`, `mysql-tls`,
+`to-prosody`, `to-ejabberd` and `memory`.
 `memory=100000,1000000` names the sizes of the archives whose import is measured.
 """
 
 import asyncio
+import contextlib
 import filecmp
+import functools
 import json
 import logging
 import os
@@ -17,9 +20,10 @@ from pathlib import Path
 
 import story
 from leaving import leave
-from servers import DOMAIN, Ejabberd, Prosody, Stentor, make_certificate, postgresql
+from live import move_live
+from servers import DOMAIN, Ejabberd, MariaDb, Prosody, Stentor, make_certificate, mariadb, postgresql
 
-SCHEMA = "/usr/share/ejabberd/sql/pg.sql"
+SCHEMAS = Path("/usr/share/ejabberd/sql")
 # Runs a command, and then prints its greatest memory. That figure includes the memory of the process that started the
 # command, so this one is small.
 WITH_PEAK = """
@@ -31,9 +35,12 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
 PEERS = {
     "prosody": (lambda folder, _: Prosody(folder), True),
     "prosody-sqlite": (lambda folder, _: Prosody(folder, "sqlite"), False),
-    "prosody-postgresql": (lambda folder, create: Prosody(folder, create("prosody")), False),
+    "prosody-postgresql": (lambda folder, create: Prosody(folder, create(postgresql)), False),
+    "prosody-mysql": (lambda folder, create: Prosody(folder, create(mariadb)), False),
     "ejabberd": (lambda folder, _: Ejabberd(folder), True),
-    "ejabberd-postgresql": (lambda folder, create: Ejabberd(folder, create("ejabberd", SCHEMA)), False),
+    "ejabberd-postgresql": (lambda folder, create: Ejabberd(folder, create(postgresql, "pg.sql")), False),
+    "ejabberd-mysql": (lambda folder, create: Ejabberd(folder, create(mariadb, "mysql.sql")), False),
+    "ejabberd-mysql-hosts": (lambda folder, create: Ejabberd(folder, create(mariadb, "mysql.new.sql"), True), False),
 }
 
 
@@ -70,7 +77,8 @@ def check_move(folder, name, old, keys, url, before):
         assert json.loads(new.run("user", "list", "--json")) == []
         done = json.loads(new.run("import", *old.source, "--json"))
         assert done == planned and done["settings"] == [] and done["counts"]["accounts"] == 5, done
-        assert json.loads(new.run("import", *old.source, "--json"))["counts"] == done["counts"]
+        again = json.loads(new.run("import", *old.source, "--json"))
+        assert again["renewed"] == 0 and again["counts"]["accounts"] == 5, again
         if isinstance(old, Ejabberd):
             assert done["counts"]["last logouts"] >= 2, done
             while (group := json.loads(new.run("group", "show", f"guards@{DOMAIN}", "--json")))["pending"]:
@@ -104,6 +112,30 @@ def move(folder, name, create):
         check_xep_0227(folder, old)
 
 
+def check_mysql_tls(folder, create):
+    """The certificate is checked. Names that MariaDB's collation takes for the same keep their own data."""
+    rows = [(name, key, value) for key in ["password", "created"] for name, value in [("jurgen", "a"), ("jürgen", "b")]]
+    values = ", ".join(f"('{DOMAIN}', '{name}', 'accounts', '{key}', 'string', '{value}')" for name, key, value in rows)
+    (folder / "accents.sql").write_text(
+        "SET NAMES utf8mb4; CREATE TABLE prosody (host TEXT, user TEXT, store TEXT, `key` TEXT, type TEXT, value TEXT);"
+        f"INSERT INTO prosody VALUES {values}")
+    url = create(mariadb, folder / "accents.sql").replace(f":{MariaDb.PASSWORD}", "") + "?sslmode=require"
+    with Stentor(folder / "mysql-tls").running() as new:
+        for password, authority, refusal in [(MariaDb.PASSWORD, "cert.pem", "certificate"),
+                                             ("wrong", "mariadb/cert.pem", "Access denied"),
+                                             (MariaDb.PASSWORD, "mariadb/cert.pem", None)]:
+            done = subprocess.run([*new.program, "import", f"{url}&sslrootcert={folder / authority}"], text=True,
+                                  capture_output=True, env={**os.environ, "MYSQL_PWD": password})
+            assert refusal in done.stderr if refusal else done.returncode == 0, done
+        asyncio.run(log_in(new, {"jurgen": "a", "jürgen": "b"}))
+
+
+async def log_in(server, passwords):
+    for name, password in passwords.items():
+        async with story.Client(server, name, password=password):
+            pass
+
+
 def measure(folder, count):
     """The greatest memory, in KiB, of the command that imports one account with so many messages."""
     host = folder / f"source-{count}" / "example%2eorg"
@@ -131,16 +163,26 @@ def memory(folder, sizes):
 
 def main():
     logging.disable(logging.WARNING)
-    parts, failed = sys.argv[1:] or [*PEERS, "to-prosody", "to-ejabberd", "memory"], 0
+    every = [*PEERS, *(f"live-{name}" for name in PEERS), "mysql-tls", "to-prosody", "to-ejabberd", "memory"]
+    parts, failed = sys.argv[1:] or every, 0
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         folder.chmod(0o755)
         make_certificate(folder)
-        with postgresql(folder) as create:
+        with contextlib.ExitStack() as stack:
+            start = functools.cache(lambda engine: stack.enter_context(engine(folder)))
             for part in parts:
+                def create(engine, schema=None, name=part):
+                    return start(engine)(name.replace("-", "_"), schema and SCHEMAS / schema)
+
                 try:
                     if part in PEERS:
                         move(folder, part, create)
+                    elif part.startswith("live-"):
+                        old = PEERS[part.removeprefix("live-")][0](folder / part, create)
+                        move_live(old, Stentor(folder / f"{part}-new"))
+                    elif part == "mysql-tls":
+                        check_mysql_tls(folder, create)
                     elif part.startswith("to-"):
                         leave(folder, part.removeprefix("to-"))
                     else:
