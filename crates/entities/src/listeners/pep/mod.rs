@@ -37,7 +37,6 @@ use std::collections::BTreeSet;
 use stentor_engine::{Query, Rows};
 use stentor_xml::Node as Xml;
 use stentor_xmpp::{BareJid, Condition, Jid, StanzaError};
-pub(crate) use transfer::IMPORTED_COLLECTIONS;
 use xep_0115_contacts::ContactClients;
 
 /// Nodes of one account. Each client that encrypts needs one.

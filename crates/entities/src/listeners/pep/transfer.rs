@@ -17,7 +17,7 @@ pub(crate) const EXPORTED_NODES: Stage =
 /// The items of all nodes.
 pub(crate) const EXPORTED_ITEMS: Stage = Stage::Records(ITEMS, |record| exported_item(Home::Account, record));
 /// The collections that an import fills.
-pub(crate) const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, vcard::CARDS];
+const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, vcard::CARDS];
 
 impl Nodes<'_> {
     /// Deletes all records of these collections. Each is named with its collection.
