@@ -1,14 +1,16 @@
 //! Reads what earlier runs of an import have brought. No entity is loaded for that.
 
+use super::export::Stage;
 use super::import::{IMPORTED, Imported, Importer};
 use super::messages::alias_of;
 use crate::archive::aliases;
-use crate::listeners::pep::IMPORTED_COLLECTIONS;
+use crate::listeners::each_of_account as each;
 use crate::mail::entry::Entry;
 use crate::stored::{self, ROWS_MAX};
+use crate::user::Listener;
 use crate::{Room, ServiceNode, User};
 use std::collections::BTreeMap;
-use stentor_engine::{Key, Query, Rows};
+use stentor_engine::{Collection, Key, Query, Rows};
 use stentor_transfer::Known;
 
 /// The question for an entity's record of its import.
@@ -50,15 +52,22 @@ pub fn waiting_in(rows: &[Rows]) -> Option<impl Iterator<Item = (String, u64)>> 
     Some(rows.iter().filter_map(|row| Some((Entry::alias(&row.value)?.into(), row.id.0))))
 }
 
+/// The collections that an account's listeners export, and so import. Its nodes are there.
+fn collections() -> impl Iterator<Item = Collection> {
+    let mut stages = Vec::<Stage>::new();
+    each!(L => stages.extend(L::EXPORTED));
+    stages.into_iter().map(|(Stage::Records(collection, _) | Stage::Log(collection, _))| collection)
+}
+
 /// The questions for the records of an account's nodes, which the account does not have in memory.
 pub fn nodes_queries() -> Vec<Query> {
-    IMPORTED_COLLECTIONS.map(|collection| Query::Records { collection, after: None, limit: ROWS_MAX }).into()
+    collections().map(|collection| Query::Records { collection, after: None, limit: ROWS_MAX }).collect()
 }
 
 /// The collection and the name of each record in the answers.
 pub fn nodes_in(rows: &[Rows]) -> Option<Vec<(String, String)>> {
     let mut names = Vec::new();
-    for (at, collection) in IMPORTED_COLLECTIONS.iter().enumerate() {
+    for (at, collection) in collections().enumerate() {
         let Rows::Records(records) = rows.get(at)? else { return None };
         names.extend(records.iter().map(|record| (collection.0.to_owned(), record.key.to_string())));
     }

@@ -1,8 +1,9 @@
-//! The room itself: its creation, configuration, loading, import and end.
+//! The room itself: its creation, configuration, loading, import, export and end.
 
 mod closing;
 mod config;
 mod defaults;
+mod export;
 mod load;
 mod ownership;
 mod records;
@@ -13,7 +14,7 @@ pub use config::OWN_FIELDS;
 pub(super) use config::{Config, HISTORY_MAX, OCCUPANTS_MAX, Senders};
 pub(super) use defaults::changed;
 pub use defaults::room_defaults;
+pub(crate) use export::EXPORTED;
 pub(crate) use load::queries;
 pub(crate) use records::Subject;
 pub(crate) use stage::Stage;
-pub(crate) use transfer::EXPORTED;

@@ -154,7 +154,7 @@ impl<'a> Renewer<'a> {
         };
         let archived = BTreeMap::from_iter(archived);
         portion.pieces.retain(|piece| match piece {
-            Piece::Message(message) => self.is_news(message, &archived, &mut renewal),
+            Piece::Message(message) => self.sort_message(message, &archived, &mut renewal),
             _ => {
                 // A kind is deleted as late as possible, so that a break does not leave a ban or a block list missing.
                 renewal.replaced.extend(self.kinds.take(&plan.kind(piece)));
@@ -170,8 +170,9 @@ impl<'a> Renewer<'a> {
         Ok(())
     }
 
-    /// Decides whether the server needs a message. `archived` has the entries of those that its archive has.
-    fn is_news(
+    /// Notes whether a message still waits, and returns true if the server needs it.
+    /// `archived` has the entries of those that its archive has.
+    fn sort_message(
         &mut self,
         message: &Message,
         archived: &BTreeMap<String, u64>,

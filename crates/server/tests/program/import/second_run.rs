@@ -1,6 +1,7 @@
 //! A second run of `stentor import` brings what has changed at the old server.
 
 use super::*;
+use crate::released::on_data_of_level_2;
 
 const RECEIVED: &str = r#"from = "romeo@example.org/a""#;
 
@@ -316,7 +317,6 @@ fn name_registered_again_inherits_no_archive() {
 #[test]
 fn other_domains_are_left_alone() {
     let server = Server::start(&[]);
-    server.told(&["domain", "add", "example.net"]);
     let import = |names: [&str; 2], options: &[&str]| {
         let _ = fs::remove_dir_all(server.folder().join("prosody"));
         run(&server, "import", options, &folder_with(&server, &names.map(|name| (name, KEYS))))
@@ -327,4 +327,22 @@ fn other_domains_are_left_alone() {
     let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "example.net"]);
     assert_eq!(names(&report, "changed", "disabled here"), &json!(["romeo@example.org"]));
     assert!(server.told(&["user", "show", "paris@example.net"])["disabled"].is_null());
+}
+
+#[test]
+fn level_2_stores_nothing_for_a_second_run() {
+    let (server, _receiver) = on_data_of_level_2();
+    let import = |text: &str| {
+        run(
+            &server,
+            "import",
+            &[],
+            &folder_with(&server, &[("example%2eorg/accounts/moved.dat", password(text))]),
+        )
+    };
+    assert!(import("first")["notes"].to_string().contains("upgrade finish"));
+    server.told(&["cluster", "upgrade", "finish"]);
+    assert_eq!(import("first")["imported_before"], 1);
+    assert_eq!(names(&import("second"), "left_out", "exists here"), &json!(["moved@example.org"]));
+    assert!(known(&server.kill_and_restart()).is_empty());
 }
