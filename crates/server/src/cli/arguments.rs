@@ -109,8 +109,8 @@ pub enum Command {
     Cluster(ClusterCommand),
     /// Bring in the accounts, archives, rooms and files of Prosody, ejabberd or another server
     ///
-    /// The server must be running, and the old one stopped. Nothing is sent to anybody, and existing accounts and rooms
-    /// are not changed. After a break, the same command continues.
+    /// The server must be running. Import while the old one serves, stop that, and repeat the command: it brings what has
+    /// changed. Nothing is sent to anybody, and whatever was created or used here stays as it is.
     Import(super::transfer::ImportArguments),
     /// Write everything of an account or a domain as XEP-0227, with the uploaded files
     Export(super::transfer::ExportArguments),
