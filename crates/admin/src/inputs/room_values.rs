@@ -53,6 +53,7 @@ const SETTINGS: &[(&str, &str, Kind)] = &[
     ("getmemberlist", "Roles that may read the list of members", ROLES),
     ("lang", "Language of the discussion", Kind::Text),
     ("forwardmentions", "Absent members get the messages that mention them", Kind::Flag),
+    ("subscribemembers", "Members get the messages without being in the room", Kind::Flag),
     ("findnickname", "A nickname that is taken is replaced by a similar one", Kind::Flag),
     ("avatarpresence", "The room's picture is also announced by presence", Kind::Flag),
 ];
