@@ -171,7 +171,7 @@ fn each_mistake_names_place_and_allowed_values() {
         &[
             "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, acme, auth, store, \
          cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, \
-         webhook, script, block_list, calls, host, profile",
+         webhook, script, block_list, push_app, bytestreams, calls, host, profile",
         ],
     );
     check("log = 3\nHOST\n", &["/etc/s.toml:1:7: log: is a number; allowed: a table"]);
