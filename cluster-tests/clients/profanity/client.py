@@ -116,6 +116,10 @@ class Profanity:
                 self.terminal.type("/mam on")
                 emit("shares")
             case "open":
+                # Only a new window reads the archive. A message that came with the login may have opened one.
+                if self.focus == command["jid"]:
+                    self.focus = None
+                    self.terminal.type("/close")
                 self.focus_on(command["jid"])
             case "make keys":
                 self.terminal.type("/omemo gen")
