@@ -37,6 +37,7 @@ impl User {
     fn own_items(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
         match request.payload.attribute("node") {
             Some(ns::COMMANDS) if self.has_role => commands::menu(self, request, effects),
+            Some(ns::COMMANDS) => items(request),
             _ => no_items(self, request, effects),
         }
     }
