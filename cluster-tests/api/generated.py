@@ -1,4 +1,4 @@
-"""generated.py STENTOR URL TOKEN: drives a server by the package stentor_client, which scripts/test.d/api has generated."""
+"""generated.py STENTOR URL TOKEN: drives a server by the client that scripts/test.d/api has generated."""
 
 import base64
 import json

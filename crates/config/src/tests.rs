@@ -31,6 +31,16 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.acme.terms_agreed = config.acme.terms_agreed;
     expected.acme.authority.clone_from(&config.acme.authority);
     expected.s3.clone_from(&config.s3);
+    expected.web.name.clone_from(&config.web.name);
+    expected.web.logo.clone_from(&config.web.logo);
+    expected.web.terms_url.clone_from(&config.web.terms_url);
+    expected.bytestreams.public_address.clone_from(&config.bytestreams.public_address);
+    let given = config.push_apps.iter().cloned();
+    let named = given.map(|PushAppConfig { name, mut calls, .. }| {
+        calls.private_addresses = false;
+        PushAppConfig { name, calls, ..Default::default() }
+    });
+    expected.push_apps = named.collect();
     let given = config.webhooks.iter().cloned();
     let named = given.map(|WebhookConfig { name, url, secret_file, authority, .. }| WebhookConfig {
         name,

@@ -89,6 +89,6 @@ fn stays_behave_like_a_map() {
 #[test]
 fn stays_have_a_limit() {
     let mut heard = Heard::default();
-    assert_eq!((0..3_000).filter(|n| heard.begin(&format!("r{n}@b"), *n)).count(), 2_000);
+    assert_eq!((0..4_000).filter(|n| heard.begin(&format!("r{n}@b"), *n)).count(), 3_000);
     assert!(heard.begin("r7@b", 9), "a new stay replaces the earlier one in its room");
 }

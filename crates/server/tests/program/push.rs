@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::chores::prints;
 use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::{Client, ask};
+use stentor_testkit::client::{Client, DEADLINE, ask};
 use stentor_testkit::debian::debian_package;
 use stentor_testkit::mock_service::MockService;
 
@@ -107,7 +108,12 @@ fn notification_is_repeated_after_a_kill() {
     answers(&google, 200, "");
     let before = notifications(&google).len();
     let _server = server.kill_and_restart();
-    wait_for("the repeat", || notifications(&google).len() > before);
+    // After a start, a client has 20 seconds to return by itself.
+    let end = Instant::now() + 3 * DEADLINE;
+    while notifications(&google).len() == before {
+        assert!(Instant::now() < end, "waited in vain: the repeat");
+        std::thread::sleep(Duration::from_millis(50));
+    }
     assert_eq!(notifications(&google).pop().unwrap()["data"]["last-message-sender"], "romeo@example.org");
 }
 

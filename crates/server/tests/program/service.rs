@@ -48,5 +48,5 @@ fn manual_has_a_page_for_each_command() {
     assert!(run(folder.path(), &["manual", "."]).status.success());
     let page = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("a page");
     assert!(page("stentor.1").contains("Exit codes"), "what --help ends with");
-    assert!(page("stentor-user-add.1").contains("Create an account"));
+    assert!(page("stentor-user-create.1").contains("Create an account"));
 }
