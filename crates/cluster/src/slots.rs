@@ -152,6 +152,11 @@ impl Slots {
         self.ours(key.slot()) == Some(epoch)
     }
 
+    /// The epoch of a slot that this member owns, and for which no event waits.
+    pub fn open(&self, slot: Slot) -> Option<Epoch> {
+        self.ours(slot).filter(|_| !self.held.contains_key(&slot))
+    }
+
     /// True if this epoch of a slot is over. The message then comes from a former owner.
     pub fn is_stale(&self, slot: Slot, epoch: Epoch) -> bool {
         epoch < self.table.owner(slot).epoch

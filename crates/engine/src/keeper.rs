@@ -3,8 +3,8 @@
 
 use crate::limits::PANICS_MAX;
 use crate::{
-    Attach, CommitError, Entity, Epoch, Event, Gate, Key, Now, Output, Retirement, Rows, Sent, SessionKey,
-    Shell, ToSession,
+    Attach, CommitError, Entity, Epoch, Event, Gate, Key, Now, Offer, Output, Retirement, Rows, Sent,
+    SessionKey, Shell, ToSession,
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -14,6 +14,8 @@ use std::sync::Arc;
 pub enum Mail {
     /// An event, and whether the gate has counted it.
     Event(Event, bool),
+    /// A forward that the entity may take before its sender's commit. A sender has one open offer at most.
+    Offer(Arc<Offer>),
     /// The entity's data from the store.
     Loaded(Vec<Rows>),
     /// The store's result for the write set with this ticket.
@@ -130,6 +132,7 @@ impl<E: Entity> Keeper<E> {
                 }
                 trouble
             }
+            Mail::Offer(offer) => self.step(&context, out, |shell, out| shell.offered(now(), offer, out)),
             Mail::Loaded(rows) => self.step(&context, out, |shell, out| shell.loaded(now(), rows, out)),
             Mail::Committed(..) if self.stale > 0 => {
                 self.stale -= 1;

@@ -1,8 +1,9 @@
 //! Collects write sets in batches. A lane is a writing connection of the store, with one batch under way at a time.
 
 use crate::limits::{BATCH_BYTES_MAX, BATCH_SETS_MAX};
-use crate::{CommitError, Epoch, Key, Slot, Write, WriteSet};
+use crate::{CommitError, Epoch, Key, Offer, Slot, Write, WriteSet};
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
 /// Write sets that are committed together, in order. The sets of one owner are committed completely, or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,7 +33,8 @@ pub struct Settled<T = ()> {
 /// of the result.
 ///
 /// Any lane may commit any slot. But while a batch with a slot is under way, the later sets of that slot wait. So the
-/// sets of an owner are committed in order, and a slow batch holds up only its own slots.
+/// sets of an owner are committed in order, and a slow batch holds up only its own slots, and the sets that
+/// [follow](WriteSet::follows) theirs.
 ///
 /// After a refusal, all sets of that owner are refused until the entity is loaded again. Ticket 1 shows that. The
 /// entity may have issued further sets before it learned of the refusal. They must not be committed without the
@@ -49,16 +51,25 @@ pub struct Lanes<T = ()> {
 struct Lane<T> {
     /// The sets of the batch that is under way, with the result that they get unless they are refused.
     under_way: Vec<(Slot, Settled<T>)>,
+    /// The offers that these sets have made.
+    offers: Vec<Arc<Offer>>,
     batches: u64,
 }
 
 /// A set of slots, with a bit for each.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Slots([u64; Slot::COUNT as usize / 64]);
 
 impl Slots {
     fn has(&self, slot: Slot) -> bool {
         self.0.get(usize::from(slot.number() / 64)).is_some_and(|bits| bits >> (slot.number() % 64) & 1 == 1)
+    }
+
+    /// True if a set has to wait for these slots. Its own slot then joins them, so that no later set overtakes it.
+    fn hold_back(&mut self, slot: Slot, set: &WriteSet) -> bool {
+        let waits = self.has(slot) || set.follows().is_some_and(|offer| self.has(offer.sender().slot()));
+        self.set(slot, waits);
+        waits
     }
 
     fn set(&mut self, slot: Slot, is_in: bool) {
@@ -79,7 +90,8 @@ impl Lanes {
 impl<T> Lanes<T> {
     /// So many empty lanes. They are numbered from zero.
     pub fn new(count: usize) -> Self {
-        let lanes = (0..count).map(|_| Lane { under_way: Vec::new(), batches: 0 }).collect();
+        let lanes =
+            (0..count).map(|_| Lane { under_way: Vec::new(), offers: Vec::new(), batches: 0 }).collect();
         Self { waiting: VecDeque::new(), lanes, busy: Slots([0; _]), refused: HashMap::new() }
     }
 
@@ -88,8 +100,7 @@ impl<T> Lanes<T> {
     pub fn push_tagged(&mut self, tag: T, set: WriteSet) -> Option<Settled<T>> {
         if let Some(error) = self.refused.get(&set.owner) {
             if set.ticket != 1 {
-                let result = Err(error.clone());
-                return Some(settled(tag, set, result));
+                return Some(refuse(tag, set, error.clone()));
             }
             self.refused.remove(&set.owner);
         }
@@ -101,15 +112,17 @@ impl<T> Lanes<T> {
     pub fn next_batch(&mut self, lane: usize) -> Option<Batch> {
         let lane = self.lanes.get_mut(lane).filter(|lane| lane.under_way.is_empty())?;
         let (mut sets, mut passed, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut busy = self.busy.clone();
         while sets.len() < BATCH_SETS_MAX && bytes < BATCH_BYTES_MAX {
             let Some((tag, slot, set)) = self.waiting.pop_front() else { break };
-            if self.busy.has(slot) {
+            if busy.hold_back(slot, &set) {
                 passed.push((tag, slot, set));
                 continue;
             }
             bytes += set.writes.iter().map(Write::bytes).sum::<usize>();
             let (owner, epoch, ticket) = (set.owner.clone(), set.epoch, set.ticket);
             lane.under_way.push((slot, Settled { tag, owner, epoch, ticket, result: Ok(()) }));
+            lane.offers.extend(set.leads().cloned());
             sets.push(set);
         }
         passed.into_iter().rev().for_each(|passed| self.waiting.push_front(passed));
@@ -127,16 +140,18 @@ impl<T> Lanes<T> {
         let Some(lane) = self.lanes.get_mut(lane) else { return Vec::new() };
         lane.under_way.iter().for_each(|(slot, _)| self.busy.set(*slot, false));
         let mut told: Vec<_> = lane.under_way.drain(..).map(|(_, settled)| settled).collect();
+        let offers = lane.offers.drain(..);
         if refused.is_empty() {
             return told;
         }
         self.refused.extend(refused.iter().cloned());
         let fate = |owner: &Key| self.refused.get(owner).map_or(Ok(()), |error| Err(error.clone()));
         told.iter_mut().for_each(|settled| settled.result = fate(&settled.owner));
+        offers.filter(|offer| fate(offer.sender()).is_err()).for_each(|offer| offer.refuse());
         for (tag, slot, set) in std::mem::take(&mut self.waiting) {
             match fate(&set.owner) {
                 Ok(()) => self.waiting.push_back((tag, slot, set)),
-                result => told.push(settled(tag, set, result)),
+                Err(error) => told.push(refuse(tag, set, error)),
             }
         }
         told
@@ -147,14 +162,18 @@ impl<T> Lanes<T> {
         self.waiting.len()
     }
 
-    /// The number of sets that wait, and whose slot is in no batch. It is counted up to the size of a batch.
+    /// The number of sets that wait, and that no batch holds back. It is counted up to the size of a batch.
     pub fn ready(&self) -> usize {
-        self.waiting.iter().filter(|(_, slot, _)| !self.busy.has(*slot)).take(BATCH_SETS_MAX).count()
+        let mut busy = self.busy.clone();
+        self.waiting.iter().filter(|(_, slot, set)| !busy.hold_back(*slot, set)).take(BATCH_SETS_MAX).count()
     }
 }
 
-fn settled<T>(tag: T, set: WriteSet, result: Result<(), CommitError>) -> Settled<T> {
-    Settled { tag, owner: set.owner, epoch: set.epoch, ticket: set.ticket, result }
+fn refuse<T>(tag: T, set: WriteSet, error: CommitError) -> Settled<T> {
+    if let Some(offer) = set.leads() {
+        offer.refuse();
+    }
+    Settled { tag, owner: set.owner, epoch: set.epoch, ticket: set.ticket, result: Err(error) }
 }
 
 impl Write {
@@ -176,7 +195,7 @@ mod tests {
     use stentor_xmpp::BareJid;
 
     fn set(name: &str, ticket: u64) -> WriteSet {
-        WriteSet { owner: key(name), epoch: Epoch(1), ticket, writes: vec![Write::Erase] }
+        WriteSet { owner: key(name), epoch: Epoch(1), ticket, writes: vec![Write::Erase], tie: None }
     }
 
     fn key(name: &str) -> Key {
@@ -240,7 +259,7 @@ mod tests {
         for ticket in 1..=3 {
             let value = Some(vec![0; BATCH_BYTES_MAX / 2].into());
             let writes = vec![Write::Amend { id: crate::LogId(1), value }];
-            lane.push(WriteSet { owner: key("a"), epoch: Epoch(1), ticket, writes });
+            lane.push(WriteSet { owner: key("a"), epoch: Epoch(1), ticket, writes, tie: None });
         }
         assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(2));
     }

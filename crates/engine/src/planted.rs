@@ -30,6 +30,8 @@ impl Planted {
     pub const KEEP_CONTACTS_OF_A_GROUP: Self = Self(1024);
     /// Events for webhooks do not wait for their format level.
     pub const IGNORE_THE_LEVEL: Self = Self(2048);
+    /// The recipient of an offer is committed although its sender is refused.
+    pub const COMMIT_THE_RECIPIENT_ALONE: Self = Self(4096);
 
     /// True if `bug` is on.
     pub fn is_on(self, bug: Self) -> bool {

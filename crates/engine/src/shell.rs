@@ -1,10 +1,11 @@
 //! The rule of the engine: nothing leaves before the writes on which it depends are on disk.
 
 use crate::{
-    Effects, Entity, Epoch, Event, Key, Now, PeerOrder, Planted, Query, Reply, Retirement, Rows, Sent,
-    SessionKey, ToSession, WriteSet,
+    Effects, Entity, Epoch, Event, Key, Now, Offer, PeerOrder, Planted, Query, Reply, Retirement, Rows, Sent,
+    SessionKey, Tie, ToSession, WriteSet,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use stentor_xmpp::{Kind, PresenceType, Stanza, StreamCondition, StreamError};
 
 /// The instructions of a shell to its caller, in order.
@@ -31,6 +32,10 @@ pub struct Shell<E> {
     issued: u64,
     durable: u64,
     held: VecDeque<(u64, Sent)>,
+    /// The offer of the first event in `held`.
+    offer: Option<Arc<Offer>>,
+    /// A refusal also costs others in the batch a reload. So after one, the entity neither makes nor takes offers.
+    is_reloaded: bool,
     /// Stanzas that were handled, but whose effects still wait for a write. Nobody else would repeat them.
     relayed: VecDeque<(u64, Stanza)>,
     asked: Asked,
@@ -52,6 +57,8 @@ impl<E: Entity> Shell<E> {
             issued: 0,
             durable: 0,
             held: VecDeque::new(),
+            offer: None,
+            is_reloaded: false,
             relayed: VecDeque::new(),
             asked: Asked::default(),
             retires: None,
@@ -73,7 +80,7 @@ impl<E: Entity> Shell<E> {
         let Some(waiting) = self.loading.take() else { return };
         let mut effects = Effects::new();
         self.entity.loaded(now, rows, &mut effects);
-        self.carry_out(effects, out);
+        self.carry_out(effects, None, out);
         let retires = self.retires.take();
         for event in waiting {
             self.handle(now, event, out);
@@ -100,10 +107,21 @@ impl<E: Entity> Shell<E> {
             // Nobody would do later what the entity has left to do after this event.
             self.entity.retire(now, why, &mut effects);
         }
-        self.carry_out(effects, out);
+        self.carry_out(effects, None, out);
         if let Some(stanza) = relayed.filter(|_| !self.is_durable()) {
             self.relayed.push_back((self.issued, stanza));
         }
+    }
+
+    /// Takes an offer, if it is still open and the entity can handle it at once.
+    pub fn offered(&mut self, now: Now, offer: Arc<Offer>, out: &mut Vec<Output>) {
+        if self.loading.is_some() || self.retires.is_some() || self.is_reloaded || !offer.take() {
+            return;
+        }
+        let mut effects = Effects::new();
+        self.entity.handle(now, Event::Forward(offer.forward.clone()), &mut effects);
+        let is_tied = !self.entity.planted().is_on(Planted::COMMIT_THE_RECIPIENT_ALONE);
+        self.carry_out(effects, is_tied.then_some(Tie::Follows(offer)), out);
     }
 
     /// Replaces the settings of the entity.
@@ -115,7 +133,13 @@ impl<E: Entity> Shell<E> {
     pub fn committed(&mut self, ticket: u64, out: &mut Vec<Output>) {
         self.durable = self.durable.max(ticket);
         let free = self.held.partition_point(|(after, _)| *after <= self.durable);
-        out.extend(self.held.drain(..free).map(|(_, sent)| Output::Sent(sent)));
+        out.reserve(free);
+        for (_, sent) in self.held.drain(..free) {
+            let offer = self.offer.take_if(|_| matches!(sent, Sent::Event(..)));
+            if !offer.is_some_and(|offer| offer.close()) {
+                out.push(Output::Sent(sent));
+            }
+        }
         while self.relayed.pop_front_if(|(after, _)| *after <= self.durable).is_some() {}
         // One login or one entry to a room holds dozens of messages back. An idle entity should not keep memory for
         // them.
@@ -130,7 +154,7 @@ impl<E: Entity> Shell<E> {
         if self.loading.is_none() {
             let mut effects = Effects::new();
             self.entity.retire(now, why, &mut effects);
-            self.carry_out(effects, out);
+            self.carry_out(effects, None, out);
         }
     }
 
@@ -152,6 +176,7 @@ impl<E: Entity> Shell<E> {
         let mut load = Vec::new();
         let mut fresh = Self::new(self.key.clone(), self.epoch, context, &mut load);
         fresh.retires = self.retires;
+        fresh.is_reloaded = true;
         fresh.asked.last = self.asked.last;
         let Self { held, relayed, loading, entity, .. } = std::mem::replace(self, fresh);
         let mut lost = Lost::default();
@@ -191,11 +216,30 @@ impl<E: Entity> Shell<E> {
         self.issued == self.durable
     }
 
-    fn carry_out(&mut self, effects: Effects, out: &mut Vec<Output>) {
-        if !effects.writes.is_empty() {
+    /// Offers a lone forward from one account to another. It must overtake no event that waits. Bursts share their
+    /// commits anyway.
+    fn make_offer(&mut self, sent: &[Sent]) -> Option<Tie> {
+        if self.is_reloaded || !self.held.is_empty() || !matches!(self.key, Key::User(_)) {
+            return None;
+        }
+        let mut events = sent.iter().filter_map(|sent| match sent {
+            Sent::Event(to, event) => Some((to, event)),
+            _ => None,
+        });
+        let (to @ Key::User(_), Event::Forward(forward)) = events.next()? else { return None };
+        if *to == self.key || events.any(|(other, _)| other == to) {
+            return None;
+        }
+        Some(Tie::Leads(Arc::clone(self.offer.insert(Offer::new(to.clone(), forward.clone())))))
+    }
+
+    /// With a tie, there is a write set even without writes. The effects then wait for the sender's set.
+    fn carry_out(&mut self, effects: Effects, tie: Option<Tie>, out: &mut Vec<Output>) {
+        if !effects.writes.is_empty() || tie.is_some() {
+            let tie = tie.or_else(|| self.make_offer(&effects.sent));
             self.issued += 1;
             let (owner, epoch, ticket) = (self.key.clone(), self.epoch, self.issued);
-            out.push(Output::Write(WriteSet { owner, epoch, ticket, writes: effects.writes }));
+            out.push(Output::Write(WriteSet { owner, epoch, ticket, writes: effects.writes, tie }));
         }
         // One event can have an effect for each of thousands of people.
         match self.is_durable() {

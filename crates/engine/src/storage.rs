@@ -1,6 +1,6 @@
 //! The two forms of data in the store, records and logs, with the questions of entities and their answers.
 
-use crate::{Epoch, Key};
+use crate::{Epoch, Key, Tie};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -134,6 +134,8 @@ pub struct WriteSet {
     pub ticket: u64,
     /// The writes, in order.
     pub writes: Vec<Write>,
+    /// Its part in an offer, if it has one.
+    pub tie: Option<Tie>,
 }
 
 /// Why an owner's write sets were not committed. None of the owner's sets in the batch was.
@@ -145,6 +147,9 @@ pub enum CommitError {
     /// Another member owns the slot, or this member was fenced. These writes are lost.
     #[error("another member owns the slot")]
     Fenced,
+    /// The owner has taken an offer, and is among the [orphans](crate::Batch::orphans) of its batch.
+    #[error("the write of a sender was refused")]
+    Orphaned,
     /// The engine failed (disk full, I/O error). Nothing more may be acknowledged until a commit succeeds.
     #[error("the store failed: {0}")]
     Store(String),

@@ -89,7 +89,7 @@ mod tests {
 
     fn set(writes: usize) -> WriteSet {
         let owner = Key::User(BareJid::parse("juliet@example.org").unwrap());
-        WriteSet { owner, epoch: Epoch(1), ticket: 1, writes: vec![Write::Erase; writes] }
+        WriteSet { owner, epoch: Epoch(1), ticket: 1, writes: vec![Write::Erase; writes], tie: None }
     }
 
     #[test]

@@ -18,8 +18,8 @@ use stentor_cluster::arbiter::{
 };
 use stentor_engine::limits::ENTITY_EVENTS_MAX;
 use stentor_engine::{
-    AbuseReport, Ask, Epoch, Event, Flaw, Gate, Key, Mail, MemberId, Password, PeerOrder, Query, Reply,
-    SessionKey, Slot, ToSession, Unreadable, WriteSet,
+    AbuseReport, Ask, Epoch, Event, Flaw, Gate, Key, Mail, MemberId, Offer, Password, PeerOrder, Query,
+    Reply, SessionKey, Slot, ToSession, Unreadable, WriteSet,
 };
 use stentor_xmpp::Jid;
 
@@ -142,9 +142,9 @@ impl Driver for Local {
         self.shared.report(report);
     }
 
-    fn write(&mut self, mut set: WriteSet) {
+    fn write(&mut self, mut set: WriteSet, offer: Option<Arc<Offer>>) {
         planted::spoil_writes(&mut set);
-        self.commit(set);
+        self.commit(set, offer);
     }
 
     fn ask_store(&mut self, owner: &Key, epoch: Epoch, queries: Vec<Query>, token: Option<u64>) {

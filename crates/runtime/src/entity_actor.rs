@@ -9,18 +9,24 @@ use actix::{Actor, ActorContext, Addr, Context, Handler, Message};
 use std::rc::Rc;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{self, Driver, NoRoom};
-use stentor_engine::{Epoch, Gate, Keeper, Key, Mail, Next, Output, Trouble};
+use stentor_engine::{Epoch, Gate, Keeper, Key, Mail, Next, Offer, Output, Trouble};
 use stentor_entities::Resident;
+use stentor_store::Cork;
 
 /// Mail for an entity. An event counts as work of the arbiter until it is handled.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Post(Mail, Work);
+pub(crate) struct Post(Mail, Work, Option<Cork>);
 
 impl Post {
     pub(crate) fn new(mail: Mail) -> Self {
         let work = if let Mail::Event(event, _) = &mail { Work::of(event) } else { Work::default() };
-        Self(mail, work)
+        Self(mail, work, None)
+    }
+
+    /// The cork stays until the entity has handled the offer.
+    pub(crate) fn offer(offer: Arc<Offer>, cork: Cork) -> Self {
+        Self(Mail::Offer(offer), Work::default(), Some(cork))
     }
 }
 
@@ -103,7 +109,7 @@ impl Actor for EntityActor {
 impl Handler<Post> for EntityActor {
     type Result = ();
 
-    fn handle(&mut self, Post(mail, _work): Post, context: &mut Self::Context) {
+    fn handle(&mut self, Post(mail, _work, _cork): Post, context: &mut Self::Context) {
         let mut outputs = Vec::new();
         let hosts = || self.shared.hosts();
         let generation = self.shared.settings.generation();

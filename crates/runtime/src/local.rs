@@ -3,7 +3,7 @@
 
 use crate::backlog;
 use crate::entities::Entities;
-use crate::entity_actor::EntityActor;
+use crate::entity_actor::{EntityActor, Post};
 use crate::limits::VACANT_MAX;
 use crate::metrics::{Figure, Latency};
 use crate::rarely::Rarely;
@@ -23,10 +23,10 @@ use stentor_cluster::arbiter::{ArbiterState, Driver, ToMember};
 use stentor_cluster::wire::Source;
 use stentor_cluster::{EndReason, SessionEnd};
 use stentor_engine::{
-    Attachment, Epoch, Event, Gate, Key, Mail, MemberId, Now, Query, Rows, SessionKey, Slot, ToSession,
-    WriteSet,
+    Attachment, Epoch, Event, Gate, Key, Mail, MemberId, Now, Offer, Query, Rows, SessionKey, Slot,
+    ToSession, WriteSet,
 };
-use stentor_store::Question;
+use stentor_store::{Cork, Question};
 
 /// A message to a session.
 #[derive(Debug, Message)]
@@ -260,15 +260,33 @@ impl Local {
         (self.entities.len(), sessions, sessions.saturating_sub(self.peers.len()))
     }
 
-    /// Passes a write set to the store, behind those that wait for room.
-    pub(crate) fn commit(&mut self, set: WriteSet) {
+    /// Passes a write set to the store, behind those that wait for room. The offer of a set that waits is dropped.
+    pub(crate) fn commit(&mut self, set: WriteSet, offer: Option<Arc<Offer>>) {
         self.removals.note(&set);
         backlog::writing(&set);
         if !self.waiting_sets.is_empty() {
             return self.waiting_sets.push_back(set);
         }
-        if let Err((_, set)) = self.shared.store.write(self.state.number(), set) {
-            self.waiting_sets.push_back(set);
+        let (store, number) = (&self.shared.store, self.state.number());
+        let written = match offer {
+            None => store.write(number, set),
+            Some(offer) => store.write_leading(number, set).map(|cork| {
+                if let Some(parcels) =
+                    self.outgoing.get_mut(usize::from(self.shared.arbiter_of(&offer.recipient)))
+                {
+                    parcels.extend(cork.map(|cork| Parcel::Offer(self.state.table().version(), offer, cork)));
+                }
+            }),
+        };
+        self.waiting_sets.extend(written.err().map(|(_, set)| set));
+    }
+
+    /// Passes an offer to its recipient, if that is loaded.
+    pub(crate) fn offered(&mut self, table: u64, offer: Arc<Offer>, cork: Cork) {
+        let epoch = self.decide().takes_offers(&offer.recipient, table);
+        if let Some(handle) = self.entities.get(&offer.recipient).filter(|handle| Some(handle.epoch) == epoch)
+        {
+            post_entity(&handle.address, Post::offer(offer, cork));
         }
     }
 

@@ -80,7 +80,7 @@ impl Figure {
         match result {
             Ok(()) => Self::Committed,
             Err(CommitError::Fenced) => Self::Fenced,
-            Err(CommitError::Conflict) => Self::Conflicting,
+            Err(CommitError::Conflict | CommitError::Orphaned) => Self::Conflicting,
             Err(CommitError::Store(_)) => Self::Failed,
         }
     }

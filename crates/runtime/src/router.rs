@@ -6,8 +6,8 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
 use std::future::poll_fn;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{Driver, ToArbiter};
-use stentor_engine::{Epoch, Event, Key, Rows};
-use stentor_store::{Committed, Completion};
+use stentor_engine::{Epoch, Event, Key, Offer, Rows};
+use stentor_store::{Committed, Completion, Cork};
 
 /// A message for an entity or session of this arbiter, or for the arbiter itself.
 #[derive(Debug)]
@@ -18,6 +18,8 @@ pub(crate) enum Parcel {
     Own(Key, Epoch, Event),
     /// The store's answer to an entity. Without a token it loads the entity.
     Rows(Key, Epoch, Option<u64>, Vec<Rows>),
+    /// An offer, with the version of its sender's table.
+    Offer(u64, Arc<Offer>, Cork),
     /// The store's results for write sets.
     Committed(Vec<Committed>),
     /// The store has room again.
@@ -91,6 +93,7 @@ impl Handler<Parcels> for Router {
                     Parcel::Own(key, epoch, event) => local.decide().deliver_own(&key, epoch, event),
                     Parcel::Rows(key, epoch, token, rows) => local.decide().loaded(&key, epoch, token, rows),
                     Parcel::Committed(results) => local.committed(results),
+                    Parcel::Offer(table, offer, cork) => local.offered(table, offer, cork),
                     Parcel::Room => local.room(),
                 }
             }

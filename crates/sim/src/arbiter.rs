@@ -15,7 +15,7 @@ use std::sync::Arc;
 use stentor_cluster::SessionEnd;
 use stentor_cluster::arbiter::{ArbiterState, Driver, ToMember};
 use stentor_cluster::wire::Source;
-use stentor_engine::{Event, Key, SessionKey, ToSession};
+use stentor_engine::{Event, Key, Mail, SessionKey, ToSession};
 use stentor_entities::Hosts;
 
 /// An arbiter of a simulated member.
@@ -72,6 +72,11 @@ impl Turn<'_> {
             InMember::Event(key, event) => self.decide().dispatch(Source::Member, key, event),
             InMember::News(key, epoch, news) => self.decide().deliver_own(&key, epoch, Event::Peer(news)),
             InMember::Mail(key, number, mail) => self.mail(&key, number, mail),
+            InMember::Offer(table, offer) => {
+                if let Some(epoch) = self.decide().takes_offers(&offer.recipient, table) {
+                    self.post(&offer.recipient, epoch, Mail::Offer(Arc::clone(&offer)));
+                }
+            }
             InMember::Rows(key, epoch, token, rows) => self.decide().loaded(&key, epoch, token, rows),
             InMember::Timer(_, timer) => self.decide().expired(timer),
             InMember::Session(serial, message) => self.told(serial, message),

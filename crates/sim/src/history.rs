@@ -239,6 +239,7 @@ impl History {
         for (owner, error) in refused {
             match error {
                 CommitError::Fenced => coverage.fenced += 1,
+                CommitError::Orphaned => {}
                 // The last writer is known, and was either fenced or this member.
                 error => self.violate(format!("the store refused a write of {}: {error}", owner.jid())),
             }

@@ -26,6 +26,8 @@ pub(crate) enum InMember {
     Mail(Key, u64, Mail),
     /// A write set for the lane.
     Set(stentor_engine::WriteSet),
+    /// An offer, with the version of its sender's table.
+    Offer(u64, std::sync::Arc<stentor_engine::Offer>),
     /// The store's answer to an entity. Without a token it loads the entity.
     Rows(Key, Epoch, Option<u64>, Vec<Rows>),
     /// The batch under way has finished. If it fails, the disk has failed for good.

@@ -15,7 +15,7 @@ use stentor_engine::{
     Batch, Command, CommitError, Event, FormatLevel, Key, Lanes, MemberId, Planted, Settled, Table,
 };
 use stentor_entities::{Archive, Dispatch, Host, Hosts, Incoming, Profile, UserLimits};
-use stentor_store::LaneId;
+use stentor_store::{LaneId, refuse_orphans};
 
 /// The domain that the server serves.
 pub(crate) const DOMAIN: &str = "example.org";
@@ -242,8 +242,9 @@ impl Member {
             && let Some(set) = stage.random.pick(&batch.sets)
         {
             refused.push((set.owner.clone(), CommitError::Conflict));
-            batch.sets.retain(|set| !refused.iter().any(|(owner, _)| *owner == set.owner));
         }
+        refuse_orphans(&batch, &mut refused);
+        batch.sets.retain(|set| !refused.iter().any(|(owner, _)| *owner == set.owner));
         stage.trace(|| format!("batch {}: {} sets, {refused:?}", batch.number, batch.sets.len()));
         for set in &batch.sets {
             let (owner, epoch) = (set.owner.jid(), set.epoch.0);
@@ -290,6 +291,7 @@ fn arbiter_of(what: &InMember, stage: &Stage) -> Option<u16> {
         | InMember::Mail(key, ..)
         | InMember::Rows(key, ..)
         | InMember::News(key, ..) => stage.arbiter_of(key),
+        InMember::Offer(_, offer) => stage.arbiter_of(&offer.recipient),
         InMember::Session(serial, _)
         | InMember::Wire(serial, _)
         | InMember::Flushed(serial, _)

@@ -247,7 +247,7 @@ impl Writer {
                 expect: Expect::Any,
             });
         }
-        Ok(WriteSet { owner, epoch: Epoch(self.epoch), ticket: 1, writes })
+        Ok(WriteSet { owner, epoch: Epoch(self.epoch), ticket: 1, writes, tie: None })
     }
 
     /// The seconds that all processes of the database have used, with their ended children.

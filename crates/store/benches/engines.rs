@@ -107,7 +107,7 @@ impl Load {
         let id = *tail;
         let value = format!("{id:0VALUE_BYTES$}").into();
         let append = Append { id: LogId(id), contact: None, value };
-        Some(WriteSet { owner, epoch: Epoch(1), ticket: id, writes: vec![Write::Append(append)] })
+        Some(WriteSet { owner, epoch: Epoch(1), ticket: id, writes: vec![Write::Append(append)], tie: None })
     }
 
     fn read(&mut self, backend: &dyn Backend) -> Result<Duration, Box<dyn Error>> {

@@ -59,6 +59,12 @@ pub trait Backend: Send {
     /// it refuses only those that may be missing.
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal>;
 
+    /// True if [`Backend::commit`] also refuses the [orphans](Batch::orphans), and a crash leaves all other owners of a
+    /// batch or none. Other engines get no set that follows an offer.
+    fn refuses_orphans(&self) -> bool {
+        false
+    }
+
     /// A reader, for a thread of its own.
     fn reader(&self) -> Box<dyn Reader>;
 
@@ -214,6 +220,16 @@ pub fn open_runs(record: Option<&[u8]>) -> Result<Vec<(u64, u64)>, Fault> {
     let Some(value) = record else { return Ok(vec![(0, LogId::END.0)]) };
     let known = serde_json::from_slice::<OpenRuns>(value).ok().filter(|open| open.v == 1);
     Ok(known.ok_or(Fault::Corrupt("which entries of a log are open"))?.runs)
+}
+
+/// Adds the [orphans](Batch::orphans) to the refusals of a batch.
+pub fn refuse_orphans(batch: &Batch, refused: &mut Vec<Refusal>) {
+    let orphans = batch.orphans(|owner| is_refused(refused, owner));
+    refused.extend(orphans.into_iter().map(|owner| (owner.clone(), CommitError::Orphaned)));
+}
+
+pub(crate) fn is_refused(refused: &[Refusal], owner: &Key) -> bool {
+    refused.iter().any(|(other, _)| other == owner)
 }
 
 /// The write sets of each owner, in order. Owners are ordered by their first set.

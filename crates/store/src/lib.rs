@@ -70,7 +70,7 @@ mod sweeper;
 mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper};
+pub use backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, refuse_orphans};
 pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;
@@ -82,5 +82,5 @@ pub use readers::Reading;
 pub use register::{LaneId, Register, Shared};
 pub use restore::{ImportError, Imported, import, restore};
 pub use row::{OwnedRow, Owner, Row};
-pub use store::{Committed, Completion, Config, Engine, OpenError, Question, Store, open_backend};
+pub use store::{Committed, Completion, Config, Cork, Engine, OpenError, Question, Store, open_backend};
 pub use unsynced::Unsynced;

@@ -24,6 +24,8 @@ struct State<T> {
     /// The number of items for which a consumer waits. Only the item that completes it wakes one.
     wanted: usize,
     joined: Option<Instant>,
+    /// True if a quiet item has completed that number, and no consumer was woken since.
+    owes_wake: bool,
 }
 
 /// Why an item was refused.
@@ -45,14 +47,32 @@ pub(crate) enum Woken {
 impl<T> Queue<T> {
     pub(crate) fn new(items_max: usize, weight_max: usize) -> Self {
         let (items, refused) = (VecDeque::new(), Vec::new());
-        let state =
-            Mutex::new(State { items, weight: 0, is_closed: false, refused, wanted: 1, joined: None });
+        let state = Mutex::new(State {
+            items,
+            weight: 0,
+            is_closed: false,
+            refused,
+            wanted: 1,
+            joined: None,
+            owes_wake: false,
+        });
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
 
     /// Adds an item, or returns it. If the queue is full, the next result of [`Queue::take`] names the producer. An
     /// empty queue accepts an item of any weight.
     pub(crate) fn push(&self, producer: u16, weight: usize, item: T) -> Result<(), (NotTaken, T)> {
+        self.push_as(false, producer, weight, item)
+    }
+
+    /// The same. A quiet item wakes no consumer before the next item, or before [`Queue::flush`].
+    pub(crate) fn push_as(
+        &self,
+        is_quiet: bool,
+        producer: u16,
+        weight: usize,
+        item: T,
+    ) -> Result<(), (NotTaken, T)> {
         let mut state = self.lock();
         if state.is_closed {
             return Err((NotTaken::Closed, item));
@@ -68,10 +88,19 @@ impl<T> Queue<T> {
         state.items.push_back((weight, item));
         match state.items.len().cmp(&state.wanted) {
             Ordering::Less => state.joined = Some(Instant::now()),
-            Ordering::Equal => self.wake_one(state),
-            Ordering::Greater => {}
+            Ordering::Equal if is_quiet => state.owes_wake = true,
+            Ordering::Greater if !state.owes_wake => {}
+            Ordering::Equal | Ordering::Greater => self.wake_one(state),
         }
         Ok(())
+    }
+
+    /// Wakes the consumer that a quiet item has left asleep.
+    pub(crate) fn flush(&self) {
+        let state = self.lock();
+        if state.owes_wake {
+            self.wake_one(state);
+        }
     }
 
     /// Sets the number of items at which one consumer is woken. It is one at first.
@@ -137,7 +166,8 @@ impl<T> Queue<T> {
     }
 
     /// Releases the lock first, so that the consumer need not wait for it.
-    fn wake_one(&self, state: MutexGuard<'_, State<T>>) {
+    fn wake_one(&self, mut state: MutexGuard<'_, State<T>>) {
+        state.owes_wake = false;
         drop(state);
         self.filled.notify_one();
     }

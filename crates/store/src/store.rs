@@ -173,8 +173,19 @@ pub struct Store {
     secret: Option<Secret>,
 }
 
+/// Lets an idle writer sleep beside a write set, until the next set arrives or this is dropped.
+#[derive(Debug)]
+pub struct Cork(Arc<Queue<(u16, WriteSet)>>);
+
+impl Drop for Cork {
+    fn drop(&mut self) {
+        self.0.flush();
+    }
+}
+
 struct Inner {
     sets: Arc<Queue<(u16, WriteSet)>>,
+    refuses_orphans: bool,
     questions: Readers,
     statements: Arc<AtomicU64>,
     format: Arc<dyn Format>,
@@ -253,6 +264,7 @@ impl Store {
         let erasures = Arc::new(Queue::new(1, 0));
         let inner = Inner {
             sets,
+            refuses_orphans: backend.refuses_orphans(),
             questions,
             statements,
             format: backend.reader().format(),
@@ -304,9 +316,23 @@ impl Store {
     /// The set is returned. After [`Refused::Full`], keep it and all later ones of its owner until
     /// [`Completion::room`]. After [`Refused::Closed`], the store is closing, and nothing is committed any more.
     pub fn write(&self, arbiter: u16, set: WriteSet) -> Result<(), (Refused, WriteSet)> {
+        self.push(false, arbiter, set)
+    }
+
+    /// [`Store::write`] for a set that makes an offer. Keep the cork until the recipient has written its own set.
+    /// Without a cork, the engine takes no offers, and none may be sent.
+    ///
+    /// # Errors
+    /// As for [`Store::write`].
+    pub fn write_leading(&self, arbiter: u16, set: WriteSet) -> Result<Option<Cork>, (Refused, WriteSet)> {
+        self.push(self.inner.refuses_orphans, arbiter, set)?;
+        Ok(self.inner.refuses_orphans.then(|| Cork(Arc::clone(&self.inner.sets))))
+    }
+
+    fn push(&self, is_quiet: bool, arbiter: u16, set: WriteSet) -> Result<(), (Refused, WriteSet)> {
         let weight = set.writes.iter().map(Write::bytes).sum();
         let given_back = |(why, (_, set)): (NotTaken, (u16, WriteSet))| (Refused::from(why), set);
-        self.inner.sets.push(arbiter, weight, (arbiter, set)).map_err(given_back)
+        self.inner.sets.push_as(is_quiet, arbiter, weight, (arbiter, set)).map_err(given_back)
     }
 
     /// Accepts a question, and does not wait. The answer includes everything that was reported as committed before.

@@ -108,8 +108,13 @@ mod tests {
 
     fn append(id: u64) -> Batch {
         let append = Append { id: LogId(id), contact: None, value: Bytes::new() };
-        let set =
-            WriteSet { owner: owner(), epoch: Epoch(1), ticket: id, writes: vec![Write::Append(append)] };
+        let set = WriteSet {
+            owner: owner(),
+            epoch: Epoch(1),
+            ticket: id,
+            writes: vec![Write::Append(append)],
+            tie: None,
+        };
         Batch { number: id, sets: vec![set] }
     }
 

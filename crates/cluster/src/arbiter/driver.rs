@@ -7,8 +7,8 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{
-    AbuseReport, Ask, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Refused, Reply, Sent,
-    SessionKey, Slot, Table, ToSession, Unreadable, WriteSet,
+    AbuseReport, Ask, Epoch, Event, Key, Mail, MemberId, Offer, Password, PeerOrder, Query, Refused, Reply,
+    Sent, SessionKey, Slot, Table, ToSession, Unreadable, WriteSet,
 };
 use stentor_xmpp::{Jid, Stanza};
 
@@ -78,8 +78,9 @@ pub trait Driver: Sized {
     /// Sends a report to the member that this arbiter is part of.
     fn report(&mut self, report: Report);
 
-    /// Asks the store to commit this write set.
-    fn write(&mut self, set: WriteSet);
+    /// Asks the store to commit this write set. Once the store has the set, `offer` may go to its recipient's arbiter,
+    /// behind all earlier messages. That arbiter asks [`Arbiter::takes_offers`] with the version of this one's table.
+    fn write(&mut self, set: WriteSet, offer: Option<Arc<Offer>>);
 
     /// Asks the store for an entity: with a token, or to load it.
     fn ask_store(&mut self, owner: &Key, epoch: Epoch, queries: Vec<Query>, token: Option<u64>);

@@ -12,7 +12,11 @@ impl<D: Driver> Arbiter<'_, D> {
     pub fn carry_out(&mut self, owner: &Key, epoch: Epoch, outputs: Vec<Output>) {
         for output in outputs {
             match output {
-                Output::Write(set) => self.0.write(set),
+                Output::Write(set) => {
+                    let offer =
+                        set.leads().filter(|offer| self.takes_offers(&offer.recipient, 0).is_some()).cloned();
+                    self.0.write(set, offer);
+                }
                 Output::Load(queries) => self.0.ask_store(owner, epoch, queries, None),
                 Output::Timer(after, token) => {
                     self.0.after(after, Timer::Entity(owner.clone(), epoch, token));
@@ -26,6 +30,16 @@ impl<D: Driver> Arbiter<'_, D> {
                 }
             }
         }
+    }
+
+    /// The epoch of an entity of this member, unless an offer to it could overtake an event that waits here. `version`
+    /// is that of the table by which the offer was sent.
+    pub fn takes_offers(&mut self, key: &Key, version: u64) -> Option<Epoch> {
+        let state = self.0.state();
+        state
+            .slots
+            .open(key.slot())
+            .filter(|_| state.stalled.is_empty() && version <= state.table().version())
     }
 
     /// The lease is valid again. Sends the effects that have waited, except for those of slots that have moved.

@@ -3,4 +3,5 @@
 mod attachment;
 mod heard;
 mod keeper;
+mod offers;
 mod shell;

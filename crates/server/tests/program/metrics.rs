@@ -73,6 +73,25 @@ fn histograms_count_logins_acknowledgements_and_commits() {
     assert!(figures(server.http.unwrap())["stentor_login_seconds_sum"] > 0.0);
 }
 
+/// Some further commits remove settled entries.
+#[test]
+fn lone_message_makes_one_commit() {
+    let server = Server::start(&[]);
+    let [mut juliet, mut romeo] = ["juliet", "romeo"].map(|name| {
+        server.account(&format!("{name}@example.org"));
+        Client::online(&server, address(name), &format!("{name}@example.org/a"))
+    });
+    romeo.enable();
+    let commits = || figures(server.http.unwrap())["stentor_store_commit_seconds_count"];
+    let before = commits();
+    for _ in 0..100 {
+        juliet.send("<message to='romeo@example.org' type='chat'><body>1</body></message>");
+        romeo.until("</message>");
+    }
+    let made = commits() - before;
+    assert!(made < 170.0, "{made} commits for 100 messages");
+}
+
 #[test]
 fn operator_port_is_off_by_default() {
     let server = Server::start(&[("STENTOR__HTTP__LISTEN", "[]")]);

@@ -11,12 +11,13 @@ use crate::session::Session;
 use crate::stage::{InMember, Stage, ToStore};
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use stentor_cluster::arbiter::{
     ArbiterState, Asker, Asks, Driver, Handed, Noted, Report, Timer, ToArbiter, ToEntity, ToMember,
 };
 use stentor_engine::{
-    Ask, Command, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Reply, Sent, SessionKey,
-    Slot, ToSession, WriteSet,
+    Ask, Command, Epoch, Event, Key, Mail, MemberId, Offer, Password, PeerOrder, Query, Reply, Sent,
+    SessionKey, Slot, ToSession, WriteSet,
 };
 use stentor_xmpp::Jid;
 
@@ -149,9 +150,14 @@ impl Driver for Turn<'_> {
         self.out.reports.push(report);
     }
 
-    fn write(&mut self, set: WriteSet) {
+    fn write(&mut self, set: WriteSet, offer: Option<Arc<Offer>>) {
         self.stage.check_level_of_write(&set);
-        self.stage.send(self.end(), End::Store, InMember::Set(set));
+        // All arbiters write into one queue.
+        self.stage.send(End::Process, End::Store, InMember::Set(set));
+        if let Some(offer) = offer {
+            let to = End::Arbiter(self.stage.arbiter_of(&offer.recipient));
+            self.stage.send(self.end(), to, InMember::Offer(self.arbiter.state.table().version(), offer));
+        }
     }
 
     fn ask_store(&mut self, owner: &Key, epoch: Epoch, queries: Vec<Query>, token: Option<u64>) {

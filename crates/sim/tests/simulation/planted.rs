@@ -38,6 +38,11 @@ fn missing_deduplication_is_caught() {
 }
 
 #[test]
+fn recipient_committed_alone_is_caught() {
+    check(1, Planted::COMMIT_THE_RECIPIENT_ALONE, "twice");
+}
+
+#[test]
 fn forgetting_messages_on_disconnect_is_caught() {
     check(1, Planted::FORGET_ON_DISCONNECT, "was acknowledged and is nowhere");
 }

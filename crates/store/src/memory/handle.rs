@@ -54,6 +54,10 @@ impl Backend for MemoryBackend {
         }
     }
 
+    fn refuses_orphans(&self) -> bool {
+        true
+    }
+
     fn reader(&self) -> Box<dyn Reader> {
         Box::new(self.clone())
     }

@@ -7,7 +7,7 @@ mod members;
 
 pub use handle::MemoryBackend;
 
-use crate::backend::{self, Refusal, by_owner};
+use crate::backend::{self, Refusal, by_owner, is_refused, refuse_orphans};
 use crate::marks::Mark;
 use crate::marks::facts::{Changed, Facts};
 use crate::register::LaneId;
@@ -79,22 +79,25 @@ impl Memory {
         let mut refused = Vec::new();
         let fenced: HashSet<&Key> =
             batch.sets.iter().filter(|set| is_fenced(set)).map(|set| &set.owner).collect();
-        for (owner, sets) in by_owner(batch) {
-            if fenced.contains(owner) {
-                refused.push((owner.clone(), CommitError::Fenced));
-                continue;
-            }
-            let stored = self.owners.entry(Owner::from(owner)).or_default();
-            let writes = || sets.iter().flat_map(|set| set.iter());
-            match stored.check(owner, writes()) {
-                Ok(()) => {
-                    writes().for_each(|write| stored.write(write));
-                    self.update_marks(&Owner::from(owner), &Changed::by(writes()));
-                }
-                Err(error) => refused.push((owner.clone(), error)),
-            }
+        let owners = by_owner(batch);
+        for (owner, sets) in &owners {
+            let checked = match fenced.contains(owner) {
+                true => Err(CommitError::Fenced),
+                false => self.stored(owner).check(owner, sets.iter().copied().flatten()),
+            };
+            refused.extend(checked.err().map(|error| ((*owner).clone(), error)));
+        }
+        refuse_orphans(batch, &mut refused);
+        for (owner, sets) in owners.into_iter().filter(|(owner, _)| !is_refused(&refused, owner)) {
+            let (stored, writes) = (self.stored(owner), || sets.iter().copied().flatten());
+            writes().for_each(|write| stored.write(write));
+            self.update_marks(&Owner::from(owner), &Changed::by(writes()));
         }
         refused
+    }
+
+    fn stored(&mut self, owner: &Key) -> &mut Stored {
+        self.owners.entry(Owner::from(owner)).or_default()
     }
 
     /// The answer to one question.

@@ -21,6 +21,11 @@ impl Heads {
         self.0.get_mut(owner)
     }
 
+    /// Drops a head that has followed changes which are not applied.
+    pub(super) fn forget(&mut self, owner: &Key) {
+        self.0.remove(owner);
+    }
+
     /// Reads the owner's head, unless it has one.
     pub(super) fn load(&mut self, view: &impl View, owner: &Key) -> Result<(), Fault> {
         if self.0.contains_key(owner) {

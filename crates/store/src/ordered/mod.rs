@@ -20,7 +20,9 @@ mod staged;
 #[cfg(test)]
 mod tests;
 
-use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, by_owner};
+use crate::backend::{
+    Backend, Failure, Fault, Reader, Refusal, Sweeper, by_owner, is_refused, refuse_orphans,
+};
 use crate::format::{Format, Volatile};
 use crate::marks::facts::Changed;
 use crate::marks::{List, Mark};
@@ -118,14 +120,18 @@ impl<T: Table> Ordered<T> {
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
     fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Changes, Vec<Refusal>) {
-        let (mut changes, mut refused) = (Changes::new(), Vec::new());
+        let (mut staged, mut refused) = (Vec::new(), Vec::new());
         for (owner, sets) in by_owner(batch) {
             match self.table.read(|view| stage_owner(view, heads, owner, &sets)) {
-                Ok(own) => changes.extend(own),
+                Ok(own) => staged.push((owner, own)),
                 Err(error) => refused.push((owner.clone(), error)),
             }
         }
-        (changes, refused)
+        refuse_orphans(batch, &mut refused);
+        for (orphan, _) in staged.extract_if(.., |(owner, _)| is_refused(&refused, owner)) {
+            heads.forget(orphan);
+        }
+        (staged.into_iter().flat_map(|(_, own)| own).collect(), refused)
     }
 
     fn apply(&self, changes: Changes) -> Result<(), Fault> {
@@ -178,6 +184,10 @@ impl<T: Table> Backend for Ordered<T> {
                 owners.into_iter().map(|owner| (owner.clone(), error.clone())).collect()
             }
         }
+    }
+
+    fn refuses_orphans(&self) -> bool {
+        true
     }
 
     fn reader(&self) -> Box<dyn Reader> {

@@ -77,7 +77,7 @@ fn batch(owners: &[&str], id: u64) -> Batch {
         let put = Write::Put { collection: COLLECTION, key: "r".into(), value, expect: Expect::Any };
         let append =
             Write::Append(Append { id: LogId(id), contact: Some("d@x.org".into()), value: "value".into() });
-        WriteSet { owner: user(owner), epoch: Epoch(1), ticket: id, writes: vec![put, append] }
+        WriteSet { owner: user(owner), epoch: Epoch(1), ticket: id, writes: vec![put, append], tie: None }
     };
     Batch { number: id, sets: owners.iter().map(set).collect() }
 }

@@ -10,7 +10,7 @@ use super::session::{Live, Pause, Purpose, Session, Trouble, outside};
 use super::siblings::Siblings;
 use super::statement::Shape;
 use super::sweeper::PostgresSweeper;
-use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper};
+use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, refuse_orphans};
 use crate::register::LaneId;
 use crate::row::OwnedRow;
 use std::sync::Arc;
@@ -126,7 +126,10 @@ impl PostgresLane {
         let (member, lane) = (number(self.lane.member.0), i32::from(self.lane.lane));
         let is_alone = self.alone.is_some();
         if let Some(moves) = self.moves {
-            let parameters = rows.parameters(shape, vec![&member, &lane, &n, &moves, &is_alone]);
+            let parameters = rows.parameters(
+                shape,
+                vec![&member, &lane, &n, &moves, &is_alone, &rows.senders, &rows.followers],
+            );
             let answer = self.session.run(self.target.answer_time, async |live| {
                 let opening = is_alone.then_some(moves);
                 if let Some(lost) = self.siblings.lost(live, (member, self.lane.lane), opening).await? {
@@ -198,7 +201,12 @@ impl Backend for PostgresLane {
             };
             refused.extend(error.map(|error| ((*owner).clone(), error)));
         }
+        refuse_orphans(batch, &mut refused);
         refused
+    }
+
+    fn refuses_orphans(&self) -> bool {
+        true
     }
 
     fn reader(&self) -> Box<dyn Reader> {

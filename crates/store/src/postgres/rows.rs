@@ -8,9 +8,9 @@ use crate::limits::LOG_ID_MAX;
 use crate::marks::{ACCOUNT, skeleton};
 use bytes::BytesMut;
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use stentor_engine::{Batch, CommitError, Epoch, Key, WriteSet};
+use stentor_engine::{Batch, CommitError, Epoch, Key, Write, WriteSet};
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
 type Parameter<'a> = &'a (dyn ToSql + Sync);
@@ -20,6 +20,9 @@ type Parameter<'a> = &'a (dyn ToSql + Sync);
 pub(super) struct Rows<'a> {
     /// The owners, by their position in the batch.
     pub(super) owners: Vec<(&'a Key, Option<CommitError>)>,
+    /// The positions of the owners whose offers were taken, and of those that have taken one.
+    pub(super) senders: Vec<i32>,
+    pub(super) followers: Vec<i32>,
     set: Owners,
     tails: Tails,
     entries: Valued<'a>,
@@ -136,8 +139,18 @@ impl<'a> Rows<'a> {
     pub(super) fn of(batch: &'a Batch) -> Self {
         let epochs = epochs(&batch.sets);
         let mut rows = Self::default();
-        for (ix, (owner, sets)) in (0..).zip(by_owner(batch)) {
-            let (folded, error) = match Folded::of(owner, sets.into_iter().flatten()).and_then(fitting) {
+        let fold = |(owner, sets): (_, Vec<&'a [Write]>)| {
+            (owner, Folded::of(owner, sets.into_iter().flatten()).and_then(fitting))
+        };
+        let all: Vec<_> = by_owner(batch).into_iter().map(fold).collect();
+        let orphans = batch.orphans(|key| all.iter().any(|(owner, folded)| folded.is_err() && *owner == key));
+        let ties = batch.sets.iter().filter_map(|set| Some((set.follows()?.sender(), &set.owner)));
+        let (senders, followers): (HashSet<_>, HashSet<_>) = ties.unzip();
+        for (ix, (owner, folded)) in (0..).zip(all) {
+            rows.senders.extend(senders.contains(owner).then_some(ix));
+            rows.followers.extend(followers.contains(owner).then_some(ix));
+            let (folded, error) = match folded {
+                _ if orphans.contains(owner) => (Folded::default(), Some(CommitError::Orphaned)),
                 Ok(folded) => (folded, None),
                 // Then the statement only checks the owner's slot.
                 Err(error) => (Folded::default(), Some(error)),

@@ -8,9 +8,9 @@ use std::sync::OnceLock;
 
 const TEMPLATE: &str = include_str!("sql/commit.sql");
 
-/// The number of parameters before those of the rows: member, lane, number, moves, and whether the server is without
-/// a cluster.
-pub(super) const FIRST: usize = 5;
+/// The number of parameters before those of the rows: member, lane, number, moves, whether the server is without
+/// a cluster, and the senders and followers of offers.
+pub(super) const FIRST: usize = 7;
 
 /// The kind of a statement. There are few kinds, because each connection prepares every statement that it uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -102,7 +102,7 @@ pub(crate) fn user(address: &str) -> Key {
 }
 
 pub(crate) fn set(owner: &Key, writes: Vec<Write>) -> WriteSet {
-    WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 1, writes }
+    WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 1, writes, tie: None }
 }
 
 pub(crate) const ROSTER: Collection = Collection("roster");

@@ -24,6 +24,7 @@ mod members;
 mod migrations;
 mod model;
 mod mongo;
+mod offers;
 mod owners;
 mod pool;
 mod postgres;

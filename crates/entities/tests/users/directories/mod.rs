@@ -88,7 +88,7 @@ impl Bench {
             expect: Expect::Any,
         };
         let writes = records.into_iter().map(put).collect();
-        self.commit(WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 0, writes });
+        self.commit(WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 0, writes, tie: None });
     }
 
     fn commit(&mut self, set: WriteSet) {

@@ -23,7 +23,7 @@ impl Scene {
         let owner = Key::Room(super::bare(room));
         self.batches += 1;
         let writes = (1..=count).map(put).collect();
-        let set = WriteSet { owner, epoch: Epoch(1), ticket: 1, writes };
+        let set = WriteSet { owner, epoch: Epoch(1), ticket: 1, writes, tie: None };
         assert!(self.memory.commit(&Batch { number: self.batches, sets: vec![set] }).is_empty());
         // Loads the room, and ends its wait for answers from these occupants.
         self.alone(room, |shell, now, out| shell.handle(now, Event::Timer(1), out));

@@ -25,7 +25,7 @@ impl super::Scene {
     }
 
     fn writes(&mut self, owner: &str, writes: Vec<Write>) {
-        let set = WriteSet { owner: key(owner), epoch: Epoch(1), ticket: 0, writes };
+        let set = WriteSet { owner: key(owner), epoch: Epoch(1), ticket: 0, writes, tie: None };
         self.batches += 1;
         let refused = self.memory.commit(&Batch { number: self.batches, sets: vec![set] });
         assert!(refused.is_empty(), "{refused:?}");

@@ -37,7 +37,7 @@ fn user(name: &str) -> Key {
 fn append(store: &mut Ordered<Fjall>, name: &str, id: u64) {
     let value = format!("{name}-{id}-{}", "x".repeat(5_000)).into();
     let writes = vec![Write::Append(Append { id: LogId(id), contact: Some("nurse".into()), value })];
-    let sets = vec![WriteSet { owner: user(name), epoch: Epoch(1), ticket: 1, writes }];
+    let sets = vec![WriteSet { owner: user(name), epoch: Epoch(1), ticket: 1, writes, tie: None }];
     assert_eq!(store.commit(&Batch { number: 1, sets }), []);
 }
 

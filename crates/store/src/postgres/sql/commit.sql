@@ -39,7 +39,9 @@ WITH lane AS (
         AND NOT EXISTS (SELECT 1 FROM {tails} JOIN erasures z ON z.owner = t.owner WHERE z.below > t.first_id)
 --]
 --]
-    RETURNING fenced, conflict, fenced || conflict AS refused
+    -- With the sender of an offer, all followers are refused (`Batch::orphans`).
+    RETURNING fenced, conflict,
+        fenced || conflict || CASE WHEN (fenced || conflict) && $6::integer[] THEN $7::integer[] END AS refused
 )
 --[ appended
 , tails_written AS (

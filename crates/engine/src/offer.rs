@@ -1,0 +1,101 @@
+//! Lets the sender and the recipient of a message share one commit (`docs/decisions/0043-one-commit.md`).
+//!
+//! A forward waits for its sender's write set. Meanwhile it is *offered* to a recipient on the same member. The set of a
+//! recipient that takes it *follows* the sender's: it is committed in the same batch or a later one, and refused if the
+//! sender's is. An offer may be dropped anywhere on its way. The forward then leaves after the commit, like any effect.
+
+use crate::{Batch, Forward, Key, WriteSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+const OPEN: u8 = 0;
+const TAKEN: u8 = 1;
+const CLOSED: u8 = 2;
+const REFUSED: u8 = 4;
+
+/// A forward whose sender's write set is not on disk yet.
+#[derive(Debug)]
+pub struct Offer {
+    /// The entity that may take it.
+    pub recipient: Key,
+    /// The message.
+    pub forward: Forward,
+    state: AtomicU8,
+}
+
+impl Offer {
+    /// An open offer.
+    pub fn new(recipient: Key, forward: Forward) -> Arc<Self> {
+        Arc::new(Self { recipient, forward, state: AtomicU8::new(OPEN) })
+    }
+
+    /// The entity that made it.
+    pub fn sender(&self) -> &Key {
+        &self.forward.name.sender
+    }
+
+    /// Returns true if the offer was open. The sender then does not send the forward.
+    pub(crate) fn take(&self) -> bool {
+        self.state.compare_exchange(OPEN, TAKEN, Ordering::AcqRel, Ordering::Acquire).is_ok()
+    }
+
+    /// Ends the offer. Returns true if it was taken before.
+    pub(crate) fn close(&self) -> bool {
+        self.state.fetch_or(CLOSED, Ordering::AcqRel) & TAKEN != 0
+    }
+
+    /// Ends the offer, because the store has refused the sender's set.
+    pub(crate) fn refuse(&self) {
+        self.state.fetch_or(REFUSED, Ordering::AcqRel);
+    }
+
+    fn is_refused(&self) -> bool {
+        self.state.load(Ordering::Acquire) & REFUSED != 0
+    }
+}
+
+/// An offer equals only itself.
+impl PartialEq for Offer {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
+impl Eq for Offer {}
+
+/// The part of a write set in an offer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Tie {
+    /// It is the sender's set. The store must have it before the offer is sent.
+    Leads(Arc<Offer>),
+    /// It is the recipient's set.
+    Follows(Arc<Offer>),
+}
+
+impl WriteSet {
+    /// The offer that its owner has made.
+    pub fn leads(&self) -> Option<&Arc<Offer>> {
+        if let Some(Tie::Leads(offer)) = &self.tie { Some(offer) } else { None }
+    }
+
+    /// The offer that its owner has taken.
+    pub fn follows(&self) -> Option<&Arc<Offer>> {
+        if let Some(Tie::Follows(offer)) = &self.tie { Some(offer) } else { None }
+    }
+}
+
+impl Batch {
+    /// The owners that an engine must refuse beside those for which `is_refused` holds.
+    ///
+    /// If one sender is refused, these are all owners that have taken an offer. Refusals are rare, and this rule needs
+    /// no search along chains of offers.
+    pub fn orphans(&self, is_refused: impl Fn(&Key) -> bool) -> BTreeSet<&Key> {
+        let mut offers = self.sets.iter().filter_map(WriteSet::follows);
+        if !offers.any(|offer| offer.is_refused() || is_refused(offer.sender())) {
+            return BTreeSet::new();
+        }
+        let followers = self.sets.iter().filter(|set| set.follows().is_some());
+        followers.map(|set| &set.owner).filter(|owner| !is_refused(owner)).collect()
+    }
+}
