@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -11,6 +10,7 @@ use stentor_testkit::checked::{Server, address, wait_for};
 use stentor_testkit::client::{Client, DEADLINE, ask};
 use stentor_testkit::debian::debian_package;
 use stentor_testkit::mock_service::MockService;
+use stentor_testkit::process::until;
 
 const JULIET: &str = "juliet@example.org";
 const PUSH_TEST: &str = "push test juliet@example.org";
@@ -109,11 +109,7 @@ fn notification_is_repeated_after_a_kill() {
     let before = notifications(&google).len();
     let _server = server.kill_and_restart();
     // After a start, a client has 20 seconds to return by itself.
-    let end = Instant::now() + 3 * DEADLINE;
-    while notifications(&google).len() == before {
-        assert!(Instant::now() < end, "waited in vain: the repeat");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until(3 * DEADLINE, || (notifications(&google).len() > before).then_some(())).expect("the repeat");
     assert_eq!(notifications(&google).pop().unwrap()["data"]["last-message-sender"], "romeo@example.org");
 }
 
