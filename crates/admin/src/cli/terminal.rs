@@ -1,6 +1,5 @@
 //! The side of an operation that runs in the command's process.
 
-use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 
 use serde_json::Value;
@@ -9,6 +8,7 @@ use stentor_xmpp::BareJid;
 use super::{Failure, Output, password};
 use crate::inputs::Password;
 use crate::socket::ControlClient;
+use crate::socket::ServerProcess;
 use crate::{About, ControlErrorKind, Operation, Page};
 
 /// A command's connection to the running server, and its output.
@@ -113,7 +113,7 @@ impl Terminal {
     }
 
     /// The server's process, if the system knows it.
-    pub(crate) fn server_process(&self) -> Result<Option<OwnedFd>, Failure> {
+    pub(crate) fn server_process(&self) -> Result<Option<ServerProcess>, Failure> {
         Ok(self.connect()?.server_process())
     }
 }

@@ -1,9 +1,6 @@
 //! `stentor status`, `reload` and `stop`: the process itself.
 
-use std::os::fd::OwnedFd;
-
 use clap::Args;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::{Change, Config, Diff};
@@ -224,15 +221,8 @@ pub(super) fn stop_and_wait(terminal: &mut Terminal, operation: &impl Operation)
     // This comes first, since another process may get the same number later.
     let process = terminal.server_process()?;
     terminal.call(operation)?;
-    let has_ended = process.is_some_and(|process| ends(&process));
+    let has_ended = process.is_some_and(|process| process.wait(END_PATIENCE));
     terminal.output.print(&serde_json::json!({ "done": true, "has_ended": has_ended }), |_| {
         vec![if has_ended { "the server has stopped" } else { "the server is stopping" }.to_owned()]
     })
-}
-
-/// Waits until the process has ended. Returns false if that takes too long.
-fn ends(process: &OwnedFd) -> bool {
-    let patience = Timespec::try_from(END_PATIENCE).ok();
-    let mut waited = [PollFd::new(process, PollFlags::IN)];
-    poll(&mut waited, patience.as_ref()).is_ok_and(|count| count > 0)
 }

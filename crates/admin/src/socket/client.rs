@@ -1,14 +1,13 @@
 //! The client side of the control socket. It blocks, since a command does one thing at a time.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::process::{PidfdFlags, pidfd_open};
 use serde_json::Value;
 
+use super::ServerProcess;
 use super::line::{Reply, decode_reply, encode_request};
 use crate::limits::{CONTROL_IDLE, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
 use crate::{About, ControlError};
@@ -69,11 +68,9 @@ impl ControlClient {
         Ok(Self { stream: BufReader::new(stream) })
     }
 
-    /// The process that listens, if the system knows it. The server itself is not asked, since it cannot answer while
-    /// it waits for its store.
-    pub fn server_process(&self) -> Option<OwnedFd> {
-        let credentials = rustix::net::sockopt::socket_peercred(self.stream.get_ref()).ok()?;
-        pidfd_open(credentials.pid, PidfdFlags::empty()).ok()
+    /// The process that listens, if the system knows it.
+    pub(crate) fn server_process(self) -> Option<ServerProcess> {
+        ServerProcess::at(self.stream.into_inner())
     }
 
     /// Sends a request, and waits for the answer as long as the server may take.

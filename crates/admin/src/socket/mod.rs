@@ -5,6 +5,7 @@
 mod client;
 mod desk;
 mod line;
+mod process;
 mod released;
 mod server;
 #[cfg(test)]
@@ -13,4 +14,5 @@ mod tests;
 pub use client::{ClientError, ControlClient};
 pub use desk::Desk;
 pub use line::{PROTOCOL_VERSION, fuzz};
+pub(crate) use process::ServerProcess;
 pub use server::{BindError, ControlFuture, ControlHandler, ControlServer};

@@ -5,12 +5,16 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use super::memory::memory_bytes;
 use crate::limits::{DESCRIPTORS_KEPT, STREAM_BYTES, STREAMS_MIN};
 
+/// macOS has no hard limit, but may refuse more than this.
+const OPEN_MAX: u64 = 10_240;
+
 /// Raises the limit of the process to the most that the system allows. Warns if that is too low for the configured
 /// `streams_max`.
 pub(crate) fn prepare_descriptors(streams_max: u64) {
     let limit = getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum {
-        let all = Rlimit { current: limit.maximum, ..limit };
+    let most = limit.maximum.unwrap_or(OPEN_MAX);
+    if limit.current.is_some_and(|current| current < most) {
+        let all = Rlimit { current: Some(most), ..limit };
         if let Err(error) = setrlimit(Resource::Nofile, all) {
             tracing::warn!(%error, "could not raise the limit of file descriptors");
         }

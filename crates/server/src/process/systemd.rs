@@ -4,6 +4,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
+#[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -52,8 +53,9 @@ pub(crate) fn notify(state: State<'_>) {
 /// A name that begins with `@` belongs to the abstract namespace, which has no files.
 fn send(socket: &OsStr, lines: &str) -> io::Result<()> {
     let address = match socket.as_bytes().strip_prefix(b"@") {
+        #[cfg(target_os = "linux")]
         Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(OsString::from(socket))?,
+        _ => SocketAddr::from_pathname(OsString::from(socket))?,
     };
     let sender = UnixDatagram::unbound()?;
     // A manager that does not read must not hold up the server.
@@ -67,6 +69,7 @@ fn monotonic_microseconds() -> i64 {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 
