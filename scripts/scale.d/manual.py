@@ -11,7 +11,8 @@ import sizing
 
 TITLES = {
     "ordinary": "CPU per chat message, 200 a second",
-    "flat": "CPU per chat message, flat out",
+    "few": "CPU per chat message, flat out, 4 under way",
+    "flat": "CPU per chat message, flat out, 32 under way",
     "login": "CPU per login",
     "presence": "CPU per presence delivered",
     "memory": "memory per idle client",
@@ -20,7 +21,7 @@ TITLES = {
     "nodes": "CPU per notification of nodes with 20 subscribers",
     "faults": "lost, duplicated, out of order or refused",
 }
-HEADLINES = ["ordinary", "flat", "login", "memory"]
+HEADLINES = ["ordinary", "few", "login", "memory"]
 # Members are sized by the costs of a cluster.
 SIZED = "Stentor, 3 members"
 
@@ -34,6 +35,13 @@ def show(name: str, value: float) -> str:
     return f"{value / 1e3:,.0f} kB" if name == "memory" else f"{value:,.{1 if value < 10 else 0}f} µs"
 
 
+def cell(name: str, costs: dict[str, float]) -> str:
+    """A figure, with the median and the 99th percentile of its delay."""
+    delays = [costs[key] for key in (f"{name}_p50", f"{name}_p99") if key in costs]
+    shown = "/".join(f"{delay:,.{1 if delay < 10 else 0}f}" for delay in delays)
+    return show(name, costs[name]) + (f" ({shown} ms)" if delays else "")
+
+
 def table(lines: list[list[str]]) -> str:
     head, *rest = [f"| {' | '.join(cells)} |\n".replace("|  |", "| |") for cells in lines]
     return "".join([head, "|---|" + "---:|" * (len(lines[0]) - 1) + "\n", *rest])
@@ -41,7 +49,7 @@ def table(lines: list[list[str]]) -> str:
 
 def comparison(corner: str, columns: Columns, names: list[str]) -> str:
     names = [name for name in names if all(name in costs for costs in columns.values())]
-    lines = [[TITLES[name], *(show(name, costs[name]) for costs in columns.values())] for name in names]
+    lines = [[TITLES[name], *(cell(name, costs) for costs in columns.values())] for name in names]
     return table([[corner, *columns], *lines])
 
 
@@ -57,7 +65,8 @@ def origin(results: dict[str, Any]) -> str:
 def blocks(results: dict[str, Any], scale: dict[str, Any] | None) -> dict[str, dict[str, str]]:
     """The texts for each page, by the names of their marks."""
     archiving: Columns = results["archiving"]
-    headline = {f"{name} {results['versions'].get(name, '')}".strip(): archiving[name] for name in list(archiving)[:3]}
+    headline = {f"{name} {results['versions'].get(name, '')}".strip(): archiving[name]
+                for name in ("Prosody", "ejabberd", "Stentor")}
     return {
         "README.md": {
             "figures": comparison(f"measured on {results['machine']['cores']} cores", headline, HEADLINES),

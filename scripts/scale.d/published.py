@@ -6,36 +6,29 @@ import platform
 import re
 import time
 from pathlib import Path
-from string import Template
 from typing import Any
 
+import peers
 import usage
 from bench import FAILURES, Bench, Report, cpu_per_operation, faults, limited, run, say
 from database import Database
 from deployment import Deployment
 
 # isort: split
-from archives import EjabberdArchived, ProsodyArchive, StentorArchive
-from servers import CONTACTS, DOMAIN
+from archives import ProsodyArchive, StentorArchive
+from servers import CONTACTS
 from services import EjabberdServices, ProsodyServices, StentorServices
 
 ORDINARY_RATE = 200
 SERVER_SECONDS = 240
 # The columns of the two tables. A number stands for Stentor on PostgreSQL with so many members.
 ARCHIVING = {
-    "Prosody": ProsodyArchive, "ejabberd": EjabberdArchived, "Stentor": StentorArchive,
-    "Stentor on PostgreSQL": 0, "Stentor, 3 members": 3,
+    "Prosody": ProsodyArchive, "ejabberd": peers.Ejabberd, "ejabberd, backport": peers.Backported,
+    "ejabberd, 3 nodes": peers.Cluster, "Stentor": StentorArchive, "Stentor on PostgreSQL": 0, "Stentor, 3 members": 3,
 }
 IN_MEMORY = {"Prosody": ProsodyServices, "ejabberd": EjabberdServices, "Stentor": StentorServices}
-# Writes the rosters into ejabberd's table. Its import takes minutes for them.
-EJABBERD_ROSTERS = Template(f"""
-    Host = <<"{DOMAIN}">>, Name = fun(N) -> <<"load", (integer_to_binary(N))/binary>> end,
-    [mnesia:dirty_write({{roster, {{Name(N), Host, Jid}}, {{Name(N), Host}}, Jid, <<>>, both, none, [], <<>>, []}})
-     || N <- lists:seq(0, $last), First <- [N - N rem {CONTACTS + 1}], M <- lists:seq(First, First + {CONTACTS}),
-        M /= N, Jid <- [{{Name(M), Host, <<>>}}]],
-    init:stop().""")
 
-# The figures of one server, by name. CPU is in microseconds, memory and disk in bytes.
+# The figures of one server, by name. CPU is in microseconds, delays in milliseconds, memory and disk in bytes.
 Costs = dict[str, float]
 
 
@@ -63,7 +56,10 @@ class Benchmark:
     def archiving(self, name: str, ending: contextlib.ExitStack) -> Costs:
         costs: Costs = {"faults": 0}
         kind = ARCHIVING[name]
-        server = self.on_postgres(kind, ending, costs) if isinstance(kind, int) else self.with_contacts(kind, ending)
+        if isinstance(kind, int):
+            server = self.on_postgres(kind, ending, costs)
+        else:
+            server = self.bench.server(kind, self.sessions, ending)
         with server.running():
             self.idle(server, costs)
             self.messages(server, costs)
@@ -83,16 +79,6 @@ class Benchmark:
             self.measure(server, costs, "nodes", "nodes", *groups)
         return costs
 
-    def with_contacts(self, kind: Any, ending: contextlib.ExitStack) -> Any:
-        server = self.bench.server(kind, self.sessions, ending)
-        if kind is EjabberdArchived:
-            try:
-                server.start("-eval", EJABBERD_ROSTERS.substitute(last=self.sessions - 1))
-                server.process.wait()
-            finally:
-                server.stop()
-        return server
-
     def on_postgres(self, members: int, ending: contextlib.ExitStack, costs: Costs) -> Deployment:
         database = Database(self.bench, ending, {})
         deployment, empty = Deployment(self.bench, database, members), database.bytes()
@@ -108,6 +94,7 @@ class Benchmark:
             say(f"wrong in {name}: {wrong}")
         costs["faults"] += sum(wrong.values())
         costs[name] = cpu_per_operation(report)
+        costs.update({f"{name}_{rank}": report["latency_milliseconds"][rank] for rank in ("p50", "p99")})
         return report
 
     def idle(self, server: Any, costs: Costs) -> None:
@@ -132,6 +119,7 @@ class Benchmark:
         # The first messages pay for loading code and preparing statements.
         server.load(*ordinary, "--seconds", self.seconds / 4, "--settle", 0.3)
         report = self.measure(server, costs, "ordinary", *ordinary, "--seconds", 2 * self.seconds)
+        self.measure(server, costs, "few", *self.chat, "--window", 2, "--seconds", self.seconds)
         database = server.database if isinstance(server, Deployment) else None
         before = database.bytes() if database else 0
         flat = self.measure(server, costs, "flat", *self.chat, "--seconds", self.seconds)
@@ -155,5 +143,6 @@ def machine() -> dict[str, Any]:
 def versions() -> dict[str, str]:
     """Of the other programs, without the revisions of their packages."""
     texts = {name: run("dpkg-query", "-W", "-f", "${Version}", name.lower()) for name in ("Prosody", "ejabberd")}
+    texts["the backport of ejabberd"] = peers.backported_version()
     texts["PostgreSQL"] = run("psql", "--version")
     return {name: re.findall(r"\d+\.[\d.]+", text)[0] for name, text in texts.items()}
