@@ -84,8 +84,8 @@ pub struct StoreConfig {
     pub tls: StoreTls,
     /// The most connections to the database that commit at the same time.
     pub lanes: u64,
-    /// Milliseconds from one small commit to the next, while traffic is steady.
-    pub gather_milliseconds: u64,
+    /// Milliseconds from one small commit to the next, while traffic is steady. `None`: only while commits queue up.
+    pub gather_milliseconds: Option<u64>,
     /// PEM file of the authorities for the database's certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
     /// The connections to the database for logins and other lookups. Zero: it follows from the number of cores.
@@ -104,7 +104,7 @@ impl Default for StoreConfig {
             password_file: None,
             tls: StoreTls::default(),
             lanes: 4,
-            gather_milliseconds: 15,
+            gather_milliseconds: None,
             authority: None,
             readers: 0,
         }
@@ -171,7 +171,7 @@ impl Component for StoreConfig {
             "gather_milliseconds",
             &At(
                 |config: &mut Self| &mut config.gather_milliseconds,
-                Integer { min: 0, max: 100, unit: "milliseconds" },
+                Optional(Integer { min: 0, max: 100, unit: "milliseconds" }),
             ),
         ),
     ];

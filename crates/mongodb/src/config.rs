@@ -18,7 +18,7 @@ pub struct MongoConfig {
     /// The number of lanes, up to [`LANES_MAX`](stentor_store::limits::LANES_MAX).
     pub lanes: u16,
     /// See [`Backend::gather_time`](stentor_store::Backend::gather_time).
-    pub gather_time: Duration,
+    pub gather_time: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails.
     pub patience: Duration,
     /// The number of [readers](stentor_store::Reading::readers). `None`: it follows from the number of cores.
@@ -34,7 +34,7 @@ impl MongoConfig {
             is_tls: true,
             ca_file: None,
             lanes: 4,
-            gather_time: Duration::from_millis(15),
+            gather_time: None,
             patience: Duration::from_secs(120),
             readers: None,
         }

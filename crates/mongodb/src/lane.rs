@@ -301,7 +301,7 @@ impl Backend for MongoLane {
         (self.number + 1..self.target.config.lanes.min(LANES_MAX)).map(further).collect()
     }
 
-    fn gather_time(&self) -> Duration {
+    fn gather_time(&self) -> Option<Duration> {
         self.target.config.gather_time
     }
 

@@ -97,9 +97,9 @@ pub trait Backend: Send {
     fn disconnect(&mut self) {}
 
     /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
-    /// more than a row.
-    fn gather_time(&self) -> Duration {
-        Duration::ZERO
+    /// more than a row. With `None`, batches wait only while commits queue up.
+    fn gather_time(&self) -> Option<Duration> {
+        Some(Duration::ZERO)
     }
 
     /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.

@@ -40,7 +40,7 @@ pub struct PostgresConfig {
     /// The number of lanes, up to [`LANES_MAX`].
     pub lanes: u16,
     /// See [`Backend::gather_time`](crate::Backend::gather_time).
-    pub gather_time: Duration,
+    pub gather_time: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
     pub patience: Duration,
@@ -59,7 +59,7 @@ impl PostgresConfig {
             ca_file: None,
             schema: "stentor".to_owned(),
             lanes: 4,
-            gather_time: Duration::from_millis(15),
+            gather_time: None,
             patience: Duration::from_secs(120),
             readers: None,
         }
@@ -153,7 +153,7 @@ pub(super) struct Target {
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
     pub(super) lanes: u16,
-    pub(super) gather_time: Duration,
+    pub(super) gather_time: Option<Duration>,
     pub(super) patience: Duration,
     /// The longest time for a statement.
     pub(super) answer_time: Duration,

@@ -231,7 +231,7 @@ impl Backend for PostgresLane {
         self.session.disconnect();
     }
 
-    fn gather_time(&self) -> Duration {
+    fn gather_time(&self) -> Option<Duration> {
         self.target.gather_time
     }
 

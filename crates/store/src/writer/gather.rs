@@ -1,7 +1,7 @@
 //! Decides when a small batch waits for more sets. A commit in a database costs several times as much as one more row
 //! in it. So under steady traffic, batches begin at intervals. Nothing waits if it would gain nothing:
 //!
-//! - while there are few writes, so that a lone message leaves at once;
+//! - while the database keeps up, so that a message leaves at once. With a fixed interval: while there are few writes;
 //! - while the waiting brings no further sets. Then the writers wait for their own results, as an import does.
 
 use std::time::{Duration, Instant};
@@ -14,16 +14,20 @@ const WINDOW_INTERVALS: u32 = 16;
 /// The sets in such a window from which traffic is steady: three for four intervals. At that rate, the waiting
 /// saves about a fifth of the commits.
 const STEADY_SETS: usize = 12;
+/// Without a fixed interval: the sets that arrive during one commit, from which commits queue up. A message has two.
+const BUSY_SETS: u32 = 2;
+/// The interval is then so many times as long as a commit, and at most this time.
+const BUSY_INTERVAL: (u32, Duration) = (2, Duration::from_millis(15));
 /// Waits in a row whose second half brought no set, after which the waiting is suspended. Near the least
 /// steady traffic, most waits are such.
 const FRUITLESS_MAX: u32 = 16;
 /// The suspensions. Each is twice as long as the last one, until a wait brings a set again.
 const SUSPENSIONS: Backoff = Backoff::from_millis(1_000, 16_000);
 
-/// See the module.
+/// The recent traffic of a writer, and how much its waiting has gained.
 #[derive(Debug)]
 pub(super) struct Gathering {
-    interval: Duration,
+    fixed: Option<Duration>,
     /// The beginning of the current window, its sets, and those of the window before.
     window: (Instant, usize, usize),
     /// Since when the next batch has waited.
@@ -34,15 +38,26 @@ pub(super) struct Gathering {
 }
 
 impl Gathering {
-    /// An interval of zero turns the waiting off.
-    pub(super) fn new(interval: Duration, now: Instant) -> Self {
+    /// A fixed interval of zero turns the waiting off.
+    pub(super) fn new(fixed: Option<Duration>, now: Instant) -> Self {
         let (window, suspensions) = ((now, 0, 0), 0);
-        Self { interval, window, since: None, fruitless: 0, suspended_until: now, suspensions }
+        Self { fixed, window, since: None, fruitless: 0, suspended_until: now, suspensions }
+    }
+
+    fn window_length(&self) -> Duration {
+        self.fixed.unwrap_or(BUSY_INTERVAL.1) * WINDOW_INTERVALS
+    }
+
+    /// The interval between batches, if the traffic calls for one.
+    fn interval(&self, commit: Duration) -> Option<Duration> {
+        let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length() * BUSY_SETS;
+        let by_load = is_busy.then(|| (commit * BUSY_INTERVAL.0).min(BUSY_INTERVAL.1));
+        self.fixed.or(by_load).filter(|_| self.window.2 >= STEADY_SETS)
     }
 
     /// Counts new sets.
     pub(super) fn arrived(&mut self, sets: usize, now: Instant) {
-        let (length, (begin, current, _)) = (self.interval * WINDOW_INTERVALS, self.window);
+        let (length, (begin, current, _)) = (self.window_length(), self.window);
         if now >= begin + length {
             self.window = (now, 0, if now < begin + length * 2 { current } else { 0 });
         }
@@ -50,10 +65,10 @@ impl Gathering {
     }
 
     /// For how many sets the next batch waits, and until when at most. `None` if it does not wait. `last` is the
-    /// beginning of the batch before it.
-    pub(super) fn due(&mut self, last: Instant, now: Instant) -> Option<(usize, Instant)> {
-        let at = last + self.interval;
-        if now >= at || self.window.2 < STEADY_SETS || now < self.suspended_until {
+    /// beginning of the batch before it, and `commit` the usual time of a batch.
+    pub(super) fn due(&mut self, last: Instant, commit: Duration, now: Instant) -> Option<(usize, Instant)> {
+        let at = last + self.interval(commit)?;
+        if now >= at || now < self.suspended_until {
             return None;
         }
         self.since.get_or_insert(now);
@@ -81,13 +96,17 @@ mod tests {
     use std::cmp::Reverse;
     use std::collections::BinaryHeap;
 
-    const INTERVAL: Duration = Duration::from_millis(15);
+    const INTERVAL: Option<Duration> = Some(Duration::from_millis(15));
+    const NEVER: Option<Duration> = Some(Duration::ZERO);
     const COMMIT: Duration = Duration::from_millis(1);
     const TRIAL: Duration = Duration::from_secs(60);
 
     /// Runs one lane on a virtual clock. Each of the `writes` is a time, and the number of sets that follow it, each
     /// once the one before is committed. Returns the numbers of batches, of sets, and of batches that waited.
-    fn run(interval: Duration, writes: impl Iterator<Item = (Duration, u32)>) -> (usize, usize, usize) {
+    fn run(
+        interval: Option<Duration>,
+        writes: impl Iterator<Item = (Duration, u32)>,
+    ) -> (usize, usize, usize) {
         let start = Instant::now();
         let mut coming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
         let mut gathering = Gathering::new(interval, start);
@@ -95,7 +114,7 @@ mod tests {
         while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TRIAL) {
             now = now.max(*first);
             gathering.arrived(0, now);
-            let (enough, end) = gathering.due(last, now).unwrap_or((usize::MAX, now));
+            let (enough, end) = gathering.due(last, COMMIT, now).unwrap_or((usize::MAX, now));
             let mut batch = Vec::new();
             while batch.len() < enough && coming.peek().is_some_and(|Reverse((at, _))| *at <= end) {
                 batch.extend(coming.pop().map(|Reverse(write)| write));
@@ -119,9 +138,18 @@ mod tests {
 
     #[test]
     fn steady_messages_share_their_commits() {
-        assert_eq!(run(Duration::ZERO, messages(200)), (20_000, 20_000, 0));
+        assert_eq!(run(NEVER, messages(200)), (20_000, 20_000, 0));
         let (batches, sets, _) = run(INTERVAL, messages(200));
         assert!(sets == 20_000 && batches < 3_500, "{batches} commits for 10,000 messages");
+    }
+
+    #[test]
+    fn default_waits_only_for_a_busy_database() {
+        for rate in [20, 200, 500] {
+            assert_eq!(run(None, messages(rate)).2, 0, "{rate} a second");
+        }
+        let (unhindered, gathered) = (run(NEVER, messages(2_000)).0, run(None, messages(2_000)).0);
+        assert!(gathered * 10 < unhindered * 6, "{gathered} commits, against {unhindered}");
     }
 
     /// One of three members gets about every third set.
@@ -148,8 +176,7 @@ mod tests {
     fn writers_that_await_their_results_hardly_wait() {
         for writers in [1, 16] {
             let endless = || (0..writers).map(|_| (Duration::ZERO, u32::MAX));
-            let (unhindered, (batches, _, waits)) =
-                (run(Duration::ZERO, endless()).0, run(INTERVAL, endless()));
+            let (unhindered, (batches, _, waits)) = (run(NEVER, endless()).0, run(INTERVAL, endless()));
             assert!(
                 waits < 150 && batches * 100 > unhindered * 97,
                 "{writers}: {batches} of {unhindered}, {waits}"

@@ -158,7 +158,7 @@ impl Writer<'_> {
             let least = if self.pool.has_free() { SLOW_AFTER.0 } else { CONNECT_AFTER };
             Some((BATCH_SETS_MAX, self.began + (self.usual * SLOW_FACTOR).clamp(least, SLOW_AFTER.1)))
         } else if ready > 0 && self.is_open {
-            self.gathering.due(self.began, now)
+            self.gathering.due(self.began, self.usual, now)
         } else {
             None
         }

@@ -172,8 +172,8 @@ impl Backend for Gated {
         self.begun.send((self.lane, 0)).unwrap();
         self.can_connect.then_some(()).ok_or(Fault::Engine("too many clients".to_owned()))
     }
-    fn gather_time(&self) -> Duration {
-        self.gather_time
+    fn gather_time(&self) -> Option<Duration> {
+        Some(self.gather_time)
     }
 }
 
