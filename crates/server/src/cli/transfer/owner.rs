@@ -15,7 +15,9 @@ use stentor_admin::operations::transfer;
 use stentor_admin::{Context, ControlErrorKind};
 use stentor_entities::transfer::{Rehearsal, Remark, key_of};
 use stentor_import::{Plan, Report, Spool};
-use stentor_transfer::{FileAnswer, FileRequest, Owner, PART_BYTES, Piece, Portion, Progress};
+use stentor_transfer::{
+    Contents, FileAnswer, FileRequest, Kind, Owner, PART_BYTES, Piece, Portion, Progress,
+};
 
 use super::domains::Domain;
 use super::renewal::{Difference, Renewer, USED};
@@ -43,6 +45,17 @@ pub(super) struct Run<'a> {
 
 fn changed_meanwhile(owner: &Owner) -> Failure {
     Failure::new(ControlErrorKind::Conflict, format!("another import has changed {owner} meanwhile"))
+}
+
+/// The contents that the server has after this run. Without an archive it lacks the messages, so the next run reads all again.
+fn brought(plan: &Plan<'_>, domain: &Domain) -> Contents {
+    let mut contents = plan.contents.clone();
+    let lacks_archive = matches!(contents.owner, Owner::Account(_)) && domain.facts.archive_days.is_none();
+    if lacks_archive && contents.since > 0 {
+        (contents.since, contents.fingerprint) = (0, None);
+        contents.digests.insert(Kind::Messages, 0);
+    }
+    contents
 }
 
 impl<'a> Run<'a> {
@@ -137,7 +150,7 @@ impl<'a> Run<'a> {
         let (mut rehearsed, mut is_plain) = (0, false);
         while let Some(mut portion) = plan.next_portion()? {
             advance(portion.pieces.len() as u64);
-            portion.contents = (portion.is_last && self.is_renewable).then(|| plan.contents.clone());
+            portion.contents = (portion.is_last && self.is_renewable).then(|| brought(plan, domain));
             if let Some(renewer) = &mut renewer {
                 renewer.reduce(plan, &mut portion)?;
             }
@@ -170,6 +183,12 @@ impl<'a> Run<'a> {
             None => summary.imported_before += u64::from(progress == Progress::FinishedBefore),
             Some(lifts_ban) => {
                 summary.renewed += 1;
+                if plan.contents.digests.is_empty() {
+                    summary.report.change(
+                        owner,
+                        "accounts: the old server has nothing of it, so only its archive stays",
+                    );
+                }
                 if lifts_ban {
                     summary.report.change(owner, "accounts: it is enabled again, as it is at the old server");
                 }

@@ -346,3 +346,31 @@ fn level_2_stores_nothing_for_a_second_run() {
     assert_eq!(names(&import("second"), "left_out", "exists here"), &json!(["moved@example.org"]));
     assert!(known(&server.kill_and_restart()).is_empty());
 }
+
+#[test]
+fn archive_comes_once_the_domain_has_one() {
+    let server = Server::start(&[]);
+    let file = server.folder().join("stentor.toml");
+    let (source, settings) = (prosody(&server, 300), fs::read_to_string(&file).unwrap());
+    fs::write(&file, settings.replacen("\n[[host]]\n", "\n[[host]]\narchive = false\n", 1)).unwrap();
+    let server = server.kill_and_restart();
+    assert!(names(&run(&server, "import", &[], &source), "left_out", "has no archive").is_array());
+    fs::write(&file, settings).unwrap();
+    let server = server.kill_and_restart();
+    run(&server, "import", &[], &source);
+    assert_eq!(archived(&server).len(), 300);
+}
+
+#[test]
+fn emptied_account_of_a_directory_is_named() {
+    let server = Server::start(&[]);
+    let roster = "example%2eorg/roster/romeo.dat";
+    let source = folder_with(
+        &server,
+        &[("example%2eorg/accounts/juliet.dat", KEYS), (roster, r#"return { ["a@b"] = {} }"#)],
+    );
+    run(&server, "import", &[], &source);
+    fs::remove_file(source.join(roster)).unwrap();
+    let report = run(&server, "import", &[], &source);
+    assert_eq!(names(&report, "changed", "nothing of it"), &json!(["romeo@example.org"]));
+}
