@@ -230,6 +230,8 @@ pub enum Query {
     Tail,
     /// A question about another owner. The answer includes the writes on which that owner's messages have waited.
     Of(Key, Box<Self>),
+    /// One of many pages that a search for words reads. The store paces these, so that they leave time for other work.
+    Paced(Box<Self>),
 }
 
 /// A record as stored.

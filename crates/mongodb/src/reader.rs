@@ -102,7 +102,9 @@ fn answer(keys: &Keys, query: &Query, lookups: &Lookups<'_>) -> Result<Rows, Gap
             log(&open_runs(runs.as_deref())?, None, false, *limit)
         }
         Query::Tail => Ok(Rows::Tail(lookups.tail(keys, &lookups.head(keys)?.unwrap_or_default())?)),
-        Query::Of(..) => Err(Fault::Corrupt("a question that the readers have not split").into()),
+        Query::Of(..) | Query::Paced(_) => {
+            Err(Fault::Corrupt("a question that the readers have not split").into())
+        }
     }
 }
 

@@ -23,6 +23,8 @@ pub const SPARE_CONNECTION_TIME: std::time::Duration = std::time::Duration::from
 pub const LOOKUPS_TOGETHER_MAX: usize = 128;
 /// Searches in one statement.
 pub const SEARCHES_TOGETHER_MAX: usize = 8;
+/// The time from one paced page to the next, on one core. Reading and searching a page takes about a tenth of it.
+pub const PACE_OF_A_CORE: std::time::Duration = std::time::Duration::from_millis(12);
 /// Log entries between two ids that a lookup reads. With more, it is a search. A login reads this many at each end of
 /// an archive.
 pub const LOOKUP_ENTRIES_MAX: u32 = 20;

@@ -6,8 +6,8 @@
 
 use crate::backend::Reader;
 use crate::limits::{
-    GATHER_FROM, GATHER_TIME, LOOKUP_ENTRIES_MAX, LOOKUPS_TOGETHER_MAX, QUESTIONS_WAITING_MAX,
-    READERS_BY_CORES, SEARCHES_TOGETHER_MAX, SPARE_CONNECTION_TIME,
+    GATHER_FROM, GATHER_TIME, LOOKUP_ENTRIES_MAX, LOOKUPS_TOGETHER_MAX, PACE_OF_A_CORE,
+    QUESTIONS_WAITING_MAX, READERS_BY_CORES, SEARCHES_TOGETHER_MAX, SPARE_CONNECTION_TIME,
 };
 use crate::queue::{Queue, Woken};
 use crate::store::{Arbiters, Question, shielded};
@@ -43,6 +43,8 @@ impl Reading {
 pub(crate) struct Readers {
     lookups: Arc<Pool>,
     searches: Arc<Pool>,
+    /// Questions with [`Query::Paced`], before they join the searches.
+    paced: Arc<Queue<Question>>,
 }
 
 impl Readers {
@@ -62,6 +64,7 @@ impl Readers {
         Self {
             lookups: pool(reading.readers, LOOKUPS_TOGETHER_MAX, GATHER_TIME),
             searches: pool(reading.searchers(), SEARCHES_TOGETHER_MAX, Duration::ZERO),
+            paced: Arc::new(Queue::new(QUESTIONS_WAITING_MAX, usize::MAX)),
         }
     }
 
@@ -71,21 +74,46 @@ impl Readers {
         pools.flat_map(|pool| std::iter::repeat_n(pool, pool.count)).cloned()
     }
 
+    /// The work of the thread that passes paced questions on, one at a time.
+    #[expect(clippy::disallowed_methods, reason = "the thread is there to pause; no arbiter's is")]
+    pub(crate) fn pacer(&self, arbiters: Arc<Arbiters>) -> impl FnOnce() + use<> {
+        let (paced, searches, mut taken) = (Arc::clone(&self.paced), Arc::clone(&self.searches), Vec::new());
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        move || {
+            while let Some(refused) = paced.take(1, true, &mut taken) {
+                arbiters.room(refused);
+                let Some(mut question) = taken.pop() else { continue };
+                let plain = |query| if let Query::Paced(page) = query { *page } else { query };
+                question.queries = question.queries.into_iter().map(plain).collect();
+                if let Err((_, question)) = searches.questions.push(question.arbiter, 0, question) {
+                    let failed = Rows::Failed("the store is busy, or closes".to_owned());
+                    shielded(|| (question.reply)(vec![failed; question.queries.len()]));
+                } else {
+                    std::thread::sleep(PACE_OF_A_CORE.div_f64(cores as f64));
+                }
+            }
+        }
+    }
+
     /// The queue in which this question waits.
     pub(crate) fn queue_for(&self, question: &Question) -> &Queue<Question> {
+        if question.queries.iter().any(|query| matches!(query, Query::Paced(_))) {
+            return &self.paced;
+        }
         let pool = if is_search(&question.owner, &question.queries) { &self.searches } else { &self.lookups };
         &pool.questions
     }
 
     /// The number of waiting questions.
     pub(crate) fn len(&self) -> usize {
-        self.lookups.questions.len() + self.searches.questions.len()
+        self.lookups.questions.len() + self.searches.questions.len() + self.paced.len()
     }
 
     /// Accepts no more questions. The threads end when all are answered.
     pub(crate) fn close(&self) {
         self.lookups.questions.close();
         self.searches.questions.close();
+        self.paced.close();
     }
 }
 

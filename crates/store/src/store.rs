@@ -280,6 +280,7 @@ impl Store {
             inner.start("store-sweeper", move || sweeper::run(sweeper, &erasures))?;
         }
         inner.start("store-writer", move || writer::run(backend, &sets, &erasures, &arbiters))?;
+        inner.start("store-pacer", inner.questions.pacer(Arc::clone(&inner.arbiters)))?;
         for pool in inner.questions.threads() {
             let arbiters = Arc::clone(&inner.arbiters);
             inner.start("store-reader", move || pool.run(&arbiters))?;

@@ -171,7 +171,7 @@ async fn find(
     loop {
         let log =
             Query::LogBetween { contact: None, after: LogId(0), before, is_backward: true, limit: PORTION };
-        let answers = context.read(owner.clone(), vec![ArchiveIds::query(&owner), log]).await?;
+        let answers = context.read(owner.clone(), vec![ArchiveIds::query(&owner), words.pace(log)]).await?;
         let [Rows::Record(key), Rows::Log(rows)] = &answers[..] else { return Err(ControlError::failed()) };
         let ids = ArchiveIds::read(key.as_ref());
         for row in rows {

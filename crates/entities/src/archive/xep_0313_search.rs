@@ -202,7 +202,7 @@ impl Search {
         let (with, times, mut words) =
             (self.with.take(), self.times.clone(), std::mem::take(&mut self.words));
         let message = |row: &LogRow| {
-            let at = Some(Entry::time(&row.value)).filter(|at| times.contains(at))?;
+            let at = Some(Entry::time(&row.value)).filter(|at| times.contains(at) && words.may_be_in(row))?;
             Some((archive.message(row, with.as_ref()).filter(|message| words.are_in(message))?, at))
         };
         if self.page.max == 0 {
@@ -236,7 +236,7 @@ impl Search {
             false => self.after = last.id,
         }
         (self.limit, self.with, self.words) = (FURTHER, with, words);
-        let query = self.query();
+        let query = self.words.pace(self.query());
         Step::Ask(Question::Search(self), vec![query])
     }
 

@@ -1,7 +1,7 @@
 //! XEP-0431 Full Text Search in MAM, version 0.2.0. There is no index: a request reads a bounded part of one archive.
 
 use crate::stanza::notable::readable_text;
-use stentor_engine::LogRow;
+use stentor_engine::{LogRow, Query};
 use stentor_xmpp::{Stanza, folded};
 
 /// The names of the field: the specification's, ejabberd's and MongooseIM's.
@@ -40,8 +40,24 @@ impl Words {
 
     /// True if the message has all words. Parts of its words count, because some scripts have no blanks.
     pub fn are_in(&self, message: &Stanza) -> bool {
-        let has_all = |text: String| self.words.iter().all(|word| text.contains(word));
-        self.is_empty() || readable_text(message).map(|text| folded(&text)).is_some_and(has_all)
+        self.is_empty() || readable_text(message).is_some_and(|text| self.are_in_text(&text))
+    }
+
+    /// False if the stored entry certainly lacks a word. This saves parsing an entry of plain ASCII.
+    pub fn may_be_in(&self, row: &LogRow) -> bool {
+        let is_plain = |text: &&str| text.is_ascii() && !text.contains('&') && !text.contains("<![");
+        self.is_empty()
+            || str::from_utf8(&row.value).ok().filter(is_plain).is_none_or(|text| self.are_in_text(text))
+    }
+
+    fn are_in_text(&self, text: &str) -> bool {
+        let text = folded(text);
+        self.words.iter().all(|word| text.contains(word))
+    }
+
+    /// The question for a page of entries. Those of a search are paced from the second on.
+    pub fn pace(&self, page: Query) -> Query {
+        if self.is_empty() || self.entries == 0 { page } else { Query::Paced(Box::new(page)) }
     }
 
     /// Counts entries that were read. Returns false once the request has read enough.
@@ -69,11 +85,15 @@ mod tests {
             ("omemo", "<body>OMEMO</body><encrypted xmlns='urn:xmpp:omemo:2'><payload/></encrypted>", false),
             ("retract", "<body>retracted</body><retract xmlns='urn:xmpp:message-retract:1' id='1'/>", false),
             ("body", "<body>text</body>", false),
+            ("a<b", "<body>a&lt;b</body>", true),
+            ("ab", "<body>a<![CDATA[b]]></body>", true),
             (" ", "", true),
         ];
         for (words, content, expected) in cases {
             let message = Stanza::parse(&format!("<message>{content}</message>")).unwrap();
-            assert_eq!(Words::of(words).unwrap().are_in(&message), expected, "{words} in {content}");
+            let row = LogRow { id: Default::default(), value: content.into() };
+            let search = Words::of(words).unwrap();
+            assert_eq!(search.may_be_in(&row) && search.are_in(&message), expected, "{words} in {content}");
         }
         assert!(Words::of(&"a ".repeat(WORDS_MAX + 1)).is_err());
     }

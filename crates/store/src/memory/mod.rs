@@ -266,7 +266,7 @@ impl Stored {
                 Err(fault) => Rows::Failed(fault.to_string()),
             },
             Query::Tail => Rows::Tail(self.tail),
-            Query::Of(_, query) => self.query(query),
+            Query::Of(_, query) | Query::Paced(query) => self.query(query),
         }
     }
 

@@ -62,7 +62,7 @@ pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows
             Ok(Rows::Log(found))
         }
         Query::Tail => Ok(Rows::Tail(id(view, &keys.row(Place::Tail))?.unwrap_or_default())),
-        Query::Of(..) => Err(Fault::Corrupt("a question that the readers have not split")),
+        Query::Of(..) | Query::Paced(_) => Err(Fault::Corrupt("a question that the readers have not split")),
     }
 }
 

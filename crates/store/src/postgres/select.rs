@@ -221,7 +221,7 @@ fn reads<'a>(query: &'a Query, mut read: impl FnMut(Kind, Range<'a>, u32)) {
             read(kind, Range::Ids(contact.as_deref(), *after, *before), *limit);
         }
         Query::LogOpen { limit } => read(Kind::Open, Range::Whole, *limit),
-        Query::Tail | Query::Of(..) => read(Kind::Tail, Range::Whole, 1),
+        Query::Tail | Query::Of(..) | Query::Paced(_) => read(Kind::Tail, Range::Whole, 1),
     }
 }
 
@@ -306,7 +306,9 @@ fn answer<'a>(query: &Query, found: &mut impl Iterator<Item = Vec<&'a Row>>) -> 
     match query {
         Query::Record { .. } => return rows.pop().map(record).transpose().map(Rows::Record),
         Query::Tail => return rows.pop().map_or(Ok(0), number).map(|tail| Rows::Tail(LogId(tail))),
-        Query::Of(..) => return Ok(Rows::Failed("a question that the readers have not split".to_owned())),
+        Query::Of(..) | Query::Paced(_) => {
+            return Ok(Rows::Failed("a question that the readers have not split".to_owned()));
+        }
         Query::RecordsNamed { .. } => {}
         Query::Records { .. } | Query::RecordsBetween { .. } => {
             rows.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
