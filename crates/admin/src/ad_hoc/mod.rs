@@ -117,7 +117,8 @@ async fn answer(
     let (payload, from) = request.payload().zip(request.from()).ok_or(Condition::BadRequest)?;
     let caller = context.caller_of_account(&from.to_bare()).await.map_err(refusal)?;
     // A chat app has shown only the password.
-    let caller = caller.filter(|_| !context.config().admin.second_factor_required);
+    let has_factor = context.second_factor_since(&from.to_bare()).await.map_err(refusal)?.is_some();
+    let caller = caller.filter(|_| !has_factor && !context.config().admin.second_factor_required);
     let caller = caller.map(|caller| context.admit(caller)).transpose().map_err(refusal)?;
     drop(arriving);
     if payload.namespace() == ns::DISCO_ITEMS {

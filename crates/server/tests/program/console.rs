@@ -335,6 +335,9 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
     let login = log_in("").unwrap();
     let form = format!("secret={secret}&code={}", code(secret, Context::now()).unwrap());
     assert_eq!(console.post(&login, "second-factor", &form).status, 303);
+    let mut client = Client::online(&console.server, address("factor"), &format!("{JULIET}/b"));
+    assert!(ask(&mut client, "example.org", "set", command).contains("<forbidden"), "it could make a token");
+    client.cut();
     console.run(&format!("user remove {JULIET}"), "");
     console.server.account(JULIET);
     grant();
