@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 use stentor_entities::xep_0004_forms::{self as forms, Field, Submitted};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::ns;
+use stentor_xmpp::{Jid, ns};
 
 use super::{fitting, note};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -311,6 +311,9 @@ impl Standard {
         let (Some(removed_by), [input]) = (self.removed_by(), self.inputs) else { return Ok(None) };
         let missing = || ControlError::bad_request(format!("the form needs the field {}", input.name));
         let (wanted, fixed) = (form.values(input.name).ok_or_else(missing)?, self.fixed()?);
+        // Another spelling of a listed address would add it, and then remove it.
+        let prepared = |it: &String| Jid::parse(it.trim()).map_or_else(|_| it.clone(), |jid| jid.to_string());
+        let wanted: Vec<_> = wanted.iter().map(prepared).collect();
         let with = |mut call: serde_json::Map<_, _>, value: &String| {
             call.insert(input.field.to_owned(), json!(value));
             Value::Object(call)

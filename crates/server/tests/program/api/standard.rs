@@ -85,7 +85,7 @@ fn commands_answer_at_the_domain_and_at_the_own_address() {
     );
     assert!(edit("edit-admin", "other", &[]).contains("<bad-request"));
     edit("edit-blacklist", "blacklistjids", &["a.example", "b.example"]);
-    edit("edit-blacklist", "blacklistjids", &["b.example", "c.example"]);
+    edit("edit-blacklist", "blacklistjids", &["B.example", "c.example"]);
     assert!(run(&mut juliet, "example.org", "edit-blacklist", "blacklistjids", &[]).contains("<forbidden"));
     assert!(run(&mut juliet, "example.org", "edit-admin", "adminjids", &[JULIET]).contains("<forbidden"));
     assert_eq!(api.call("s2s.blocked", json!({}))["servers"], json!(["b.example", "c.example"]));
