@@ -239,7 +239,8 @@ impl Subscriber<'_> {
 
     /// Tells the listeners of a message, so that it wakes phones.
     fn tell_passed(&mut self, log: &RoomLog, by: &BareJid, message: &Stanza) {
-        if by != self.jid() && Node::Messages.is_in(log.nodes) && !self.is_of_blocked(message) {
+        let is_wanted = by != self.jid() && Node::Messages.is_in(log.nodes) && !self.is_of_blocked(message);
+        if is_wanted && self.standing().may_act().is_ok() {
             self.tell(Fact::Passed(message));
         }
     }

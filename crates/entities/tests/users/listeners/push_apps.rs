@@ -2,7 +2,9 @@
 
 use crate::scene::{Scene, key};
 use stentor_engine::{Collection, Command, Event};
+use stentor_entities::State;
 use stentor_entities::protocol::Internal;
+use stentor_entities::protocol::accounts::Disable;
 use stentor_entities::protocol::push::{Notification, Notified, Notify, PushApp, Verdict};
 use stentor_xmpp::{IqType, Stanza};
 
@@ -159,18 +161,20 @@ fn wrong_registration_is_refused() {
     }
 }
 
+fn subscribe(attributes: &str) -> String {
+    let event = "<event node='urn:xmpp:mucsub:nodes:messages'/>";
+    format!(
+        "<iq type='set' id='s' to='{ROOM}'><subscribe xmlns='urn:xmpp:mucsub:0' {attributes}>{event}</subscribe></iq>"
+    )
+}
+
+fn says(text: &str) -> String {
+    format!("<message to='{ROOM}' type='groupchat' id='{text}'><body>{text}</body></message>")
+}
+
 #[test]
 fn message_of_a_subscribed_room_is_shown() {
     let mut scene = scene(true);
-    let subscribe = |attributes: &str| {
-        let event = "<event node='urn:xmpp:mucsub:nodes:messages'/>";
-        format!(
-            "<iq type='set' id='s' to='{ROOM}'><subscribe xmlns='urn:xmpp:mucsub:0' {attributes}>{event}</subscribe></iq>"
-        )
-    };
-    let says = |text: &str| {
-        format!("<message to='{ROOM}' type='groupchat' id='{text}'><body>{text}</body></message>")
-    };
     scene.sends(BOB, &subscribe("nick='bob'"));
     scene.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
     scene.sends(BOB, &says("1"));
@@ -180,4 +184,31 @@ fn message_of_a_subscribed_room_is_shown() {
     scene.cut_off = None;
     scene.passes(30);
     assert_eq!(shown(&mut scene), [format!("{ROOM}/bob 2 2")]);
+}
+
+#[test]
+fn room_wakes_no_closed_or_disabled_subscriber() {
+    const ANNA: &str = "anna@t.example/phone";
+    let mut scene = scene(false);
+    scene.stores_domain("t.example", State::Open);
+    scene.come_online(&[ANNA]);
+    registers(&mut scene, ANNA, &[("app", "android"), ("device_id", "other")]);
+    scene.sends(BOB, &subscribe("nick='bob'"));
+    scene.clear();
+    // Nobody subscribes an account of another tenant.
+    scene.sends(BOB, &subscribe("nick='anna' jid='anna@t.example'"));
+    scene.gets(BOB, &["…<forbidden …"]);
+    scene.sends(ANNA, &subscribe("nick='anna'"));
+    scene.closes(ANNA);
+    let wakes = |scene: &mut Scene, text: &str| {
+        scene.passes(600);
+        scene.sends(BOB, &says(text));
+        shown(scene).len()
+    };
+    scene.stores_domain("t.example", State::Closed);
+    assert_eq!(wakes(&mut scene, "1"), 0);
+    scene.stores_domain("t.example", State::Open);
+    assert_eq!(wakes(&mut scene, "2"), 1);
+    scene.command("anna@t.example", Command::Request(Disable { reason: None }.to_iq()));
+    assert_eq!(wakes(&mut scene, "3"), 0);
 }
