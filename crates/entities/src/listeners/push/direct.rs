@@ -46,7 +46,7 @@ pub(super) fn device_in(options: &str) -> Option<Device> {
 
 impl Registration {
     /// The device, if the registration is with the account's own host. Apps of MongooseIM name `pubsub.` and the host.
-    fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&Device> {
+    pub(super) fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&Device> {
         let is_own = || self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain();
         self.device.as_ref().filter(|_| hosts.level >= FormatLevel::V3 && is_own())
     }

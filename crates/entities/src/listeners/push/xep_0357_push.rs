@@ -147,7 +147,8 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
             let (service, node) = (service.as_str().into(), node.into());
             let new = Registration::new(request.now, service, node, resource, options);
             new.check_app(account.hosts(), account.jid())?;
-            let displaced = account.register(new);
+            let is_direct = new.own_device(account.hosts(), account.jid()).is_some();
+            let displaced = account.register(new, is_direct);
             if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
                 let text = format!(
                     "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
@@ -178,11 +179,11 @@ impl Push {
 
     /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
     /// Returns the registration that had to make room.
-    fn register(&mut self, new: Registration) -> Option<Registration> {
-        // All devices of an app may name one node.
+    fn register(&mut self, new: Registration, is_direct: bool) -> Option<Registration> {
+        // All devices of an app may name one node. With another service, all may name one `endpoint`.
         let is_same = |old: &Registration| match old.device.as_ref().zip(new.device.as_ref()) {
-            Some((old, new)) => old.id() == new.id(),
-            None => old.node == new.node,
+            Some((old, new)) if is_direct => old.id() == new.id(),
+            _ => old.node == new.node,
         };
         self.clients
             .retain(|old| old.service != new.service || (!is_same(old) && old.resource != new.resource));
@@ -249,7 +250,8 @@ impl Waking<'_> {
         let resource = resource.clone().unwrap_or_else(|| format!("imported-{}", self.clients.len() + 1));
         let new =
             Registration::new(self.now, service.as_str().into(), (**node).into(), resource.into(), options);
-        self.register(new);
+        let is_direct = new.own_device(self.hosts(), self.jid()).is_some();
+        self.register(new, is_direct);
         self.record_pushes();
         Ok(())
     }

@@ -212,3 +212,22 @@ fn room_wakes_no_closed_or_disabled_subscriber() {
     scene.command("anna@t.example", Command::Request(Disable { reason: None }.to_iq()));
     assert_eq!(wakes(&mut scene, "3"), 0);
 }
+
+/// ChatSecure names the same `endpoint` on each device.
+#[test]
+fn devices_of_another_service_differ_by_node() {
+    let mut scene = scene(false);
+    for name in ["one", "two"] {
+        let client = format!("alice@a.example/{name}");
+        scene.connects(&client);
+        let enable = format!(
+            "<iq type='set' id='e'><enable xmlns='urn:xmpp:push:0' jid='{BOB}' node='{name}'>\
+             <x xmlns='jabber:x:data' type='submit'><field var='endpoint'><value>https://push.example/</value></field></x>\
+             </enable></iq>"
+        );
+        scene.sends(&client, &enable);
+        scene.closes(&client);
+    }
+    writes(&mut scene, "1");
+    assert_eq!(scene.take(BOB).iter().filter(|it| it.contains("urn:xmpp:push:0")).count(), 2);
+}
