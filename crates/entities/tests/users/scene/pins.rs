@@ -10,7 +10,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::{LazyLock, Mutex, PoisonError};
-use stentor_engine::{Event, Key, Output, Reply, Sent, Write};
+use stentor_engine::{Event, Key, Output, Reply, Sent, Write, WriteSet};
 use stentor_xmpp::Stanza;
 
 /// The effects of one scene that count. Scenes with more only repeat themselves.
@@ -71,6 +71,12 @@ impl Pins {
         match output {
             // The token of a timer never leaves its entity.
             Output::Timer(after, _) => writeln!(self.effects, "{} timer {after}", key.jid()).unwrap(),
+            // The tie is the shell's doing, and no effect of the entity.
+            Output::Write(WriteSet { owner, epoch, ticket, writes, tie: _ }) => {
+                let fields =
+                    format!("owner: {owner:?}, epoch: {epoch:?}, ticket: {ticket}, writes: {writes:?}");
+                writeln!(self.effects, "{} Write(WriteSet {{ {fields} }})", key.jid()).unwrap();
+            }
             output => writeln!(self.effects, "{} {output:?}", key.jid()).unwrap(),
         }
         match output {
