@@ -41,7 +41,7 @@ pub fn alias_of(id: &str) -> Box<str> {
 pub(crate) fn append_entry(id: LogId, entry: &mut Entry, message: &Message, effects: &mut Effects) -> usize {
     entry.alias = message.id.as_deref().map(alias_of);
     // A message that only waits leaves the log with its delivery, so nothing may lead to it.
-    if let Some(alias) = entry.alias.as_deref().filter(|_| message.is_archived || !message.is_waiting) {
+    if let Some(alias) = entry.alias.as_deref().filter(|_| entry.is_archived || !message.is_waiting) {
         aliases::put(alias, id, effects);
     }
     let append = entry.append(id);
