@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline";
 
 // Milliseconds that anything may take.
-export const DEADLINE = 60_000;
+export const DEADLINE = 120_000;
 
 // Runs a story, which gets a function that says what it has done.
 export async function tell(story, failed = () => {}) {

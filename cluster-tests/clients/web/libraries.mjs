@@ -31,7 +31,7 @@ export function xmppJs(url, domain, username, password, more = {}) {
 // Not by what start() gives: it may miss the only stream header that a login by one request has, and waits for another.
 export const logIn = (xmpp) => within("xmpp.js", (done, failed) => {
   let isOnline = false;
-  xmpp.timeout = 30_000;
+  xmpp.timeout = 120_000;
   xmpp.once("online", (jid) => { isOnline = true; done(jid); });
   xmpp.start().catch((error) => isOnline || failed(error));
 });

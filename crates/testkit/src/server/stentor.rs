@@ -160,6 +160,8 @@ enabled = false
 mechanisms = ["SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1"{plain}]
 
 [limits]
+# xmpp.js computes SCRAM in 10,000 calls, each of which waits for a turn on a busy machine.
+login_seconds_max = 180
 unauthenticated_per_address_max = 100
 "#,
         starttls = listeners.starttls,

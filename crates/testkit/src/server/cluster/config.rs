@@ -55,6 +55,7 @@ gossip_keys = "cluster/gossip.keys"
 mechanisms = ["SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1", "PLAIN"]
 
 [limits]
+login_seconds_max = 180
 unauthenticated_per_address_max = 100
 
 [http]
