@@ -57,15 +57,9 @@ pub(crate) fn wake(shared: &Arc<Shared>, slots: impl IntoIterator<Item = Slot>) 
 async fn wake_all(shared: &Arc<Shared>, slots: Arc<[Slot]>) {
     let mut asleep = Vec::new();
     // A single server has streams that wait to be resumed there. A cluster has accounts of guests that another member
-    // has left behind. They are removed when they are loaded. Both have owners with timers of scripts.
-    let hosts = shared.hosts();
-    let has_resting = !hosts.is_clustered
-        || !hosts.scripts.is_empty()
-        || hosts.domains.has_profile(|profile| profile.has_guests);
-    drop(hosts);
-    let resting = has_resting.then_some(Having::Resting);
+    // has left behind. They are removed when they are loaded. Both have owners with timers or owed pushes.
     // Rooms are loaded to ask their occupants whether they are still there.
-    for having in resting.into_iter().chain([Having::Online, Having::Occupants, Having::Sending]) {
+    for having in [Having::Resting, Having::Online, Having::Occupants, Having::Sending] {
         let (list, mut after) = (List::InSlots(having, Arc::clone(&slots)), None);
         while let Some(mut page) = page_at_last(shared, &list, after).await {
             let entities =

@@ -12,7 +12,7 @@ mod values;
 pub use call::{Action, Call, Question, Returned, Work};
 pub(crate) use chain::{Case, Decision, Runs, Writes};
 pub use values::Kept;
-pub(crate) use values::{RECORD, TIMERS};
+pub(crate) use values::RECORD;
 
 use crate::Hosts;
 use crate::webhooks::Kind;

@@ -28,6 +28,8 @@ pub(crate) struct Push {
     clients: Vec<Registration>,
     /// The number of the last timer for a notification.
     timers: u32,
+    /// True if the stored registrations owe a notification.
+    is_owing: bool,
     /// The devices of which the host was told.
     claims: devices::Claims,
     /// At that host: the devices whose mail waits.
@@ -39,7 +41,10 @@ type Waking<'a> = Account<'a, Push>;
 
 impl Listener for Push {
     const FEATURES: &[Feature] = &[xep_0357_push::FEATURE];
-    const RECORDS: &[(&str, Recover<Self>)] = &[(PUSHES, |push, record| *push = Self::recover(record))];
+    const RECORDS: &[(&str, Recover<Self>)] = &[(PUSHES, |push, record| {
+        *push = Self::recover(record);
+        push.is_owing = !push.is_idle();
+    })];
 
     #[inline]
     fn hear(account: &mut Waking<'_>, fact: Fact<'_>) {

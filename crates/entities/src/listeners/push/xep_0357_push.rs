@@ -15,9 +15,9 @@ use crate::pubsub::model::item::text_of;
 use crate::stored;
 use crate::transfer::{Taken, invalid_address};
 use crate::user::collection::STATE;
-use crate::user::{Answer, Feature, Reply, Request, Resource};
+use crate::user::{Answer, Feature, RESTING, Reply, Request, Resource};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Now, Planted, Record};
+use stentor_engine::{FormatLevel, Now, Planted, Record};
 use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
@@ -266,6 +266,16 @@ impl Waking<'_> {
     pub(super) fn record_pushes(&mut self) {
         if !self.claims.is_empty() || !self.hosts().push_apps.is_empty() {
             self.claim_devices();
+        }
+        // The next process or member loads an account with this record, and so repeats the notification.
+        let is_owing = self.clients.iter().any(|client| client.owed.is_some());
+        if std::mem::replace(&mut self.is_owing, is_owing) != is_owing
+            && self.hosts().level >= FormatLevel::V3
+        {
+            match is_owing {
+                true => self.out.put(RESTING, PUSHES, "{}"),
+                false => self.out.delete(RESTING, PUSHES),
+            }
         }
         if self.clients.is_empty() {
             return self.out.delete(STATE, PUSHES);

@@ -16,7 +16,7 @@ pub(crate) const FEATURE: Feature = Feature {
 /// The record of a guest in place of credentials. Nobody can log in with it.
 pub const GUEST: &str = "{\"v\":1,\"guest\":true}";
 /// The name of a record that marks a guest. After a crash, it shows which guests have to be removed.
-pub(crate) const LEFT: &str = "guest";
+const LEFT: &str = "guest";
 
 /// 2: guests can only reach addresses of their own tenant, and use no more resources than a conversation needs.
 fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {

@@ -4,13 +4,13 @@
 use super::resource::{Management, Reading, Resource};
 use crate::stored;
 use crate::user::User;
-use crate::user::account::LEFT;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use stentor_engine::{Collection, Effects, LogId, Managed, Now, OutboundCopy, Record, Snapshot, StreamId};
 use stentor_xmpp::{Counter, Jid, Stanza};
 
-/// A record for each stream that waits to be resumed, by its name.
+/// A record for each stream that waits to be resumed, by its name. Records of other names only make the next process
+/// or member load their owner.
 pub const RESTING: Collection = Collection("resting");
 
 /// A stream as it is stored.
@@ -55,11 +55,10 @@ impl User {
     /// Restores the stored streams, if their time is not over. Their records are deleted, since the next stanza makes
     /// them outdated.
     pub(crate) fn load_resting(&mut self, now: Now, records: &[Record], effects: &mut Effects) {
-        for record in records.iter().filter(|record| ![LEFT, crate::scripts::TIMERS].contains(&&*record.key))
-        {
+        for record in records {
+            let Some(stream) = StreamId::parse(&record.key) else { continue };
             effects.delete(RESTING, record.key.clone());
-            let resting = stored::read::<Resting>(&record.value);
-            if let (Some(stream), Some(resting)) = (StreamId::parse(&record.key), resting) {
+            if let Some(resting) = stored::read::<Resting>(&record.value) {
                 self.wake_resting(now, stream, resting, effects);
             }
         }
