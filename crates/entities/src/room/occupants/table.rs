@@ -38,7 +38,7 @@ pub(crate) struct Client {
     presence: Box<str>,
 }
 
-/// A client's time in the room, from one request to enter until it leaves or asks again.
+/// A client's time in the room, from one request to enter until it leaves, or its account names another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Stay {
     /// The number that the client's account gave it. Zero for a client of another server.
@@ -324,7 +324,10 @@ impl Occupants {
     pub(crate) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
         let (occupant, client) = self.seat_of(jid)?;
         let client = self.by_nick.get_mut(occupant as usize)?.clients.get_mut(client as usize)?;
-        client.stay = stay;
+        // Another server repeats requests after a broken connection. Its client still needs the messages under way.
+        if stay.id != 0 || client.stay.id != 0 {
+            client.stay = stay;
+        }
         let client = client.clone();
         self.record(jid, effects);
         Some(client)

@@ -107,6 +107,21 @@ fn ended_stay_is_not_repeated_in_the_next() {
     assert!(sent.concat().contains("code='110'") && !sent.concat().contains("unavailable"), "{sent:#?}");
 }
 
+/// His server repeats the request, because a restart has cut off its acknowledgement.
+#[test]
+fn repeated_request_to_enter_skips_no_message() {
+    let (mut scene, _) = room();
+    scene.sends(A, &says("1"));
+    scene.domain_dies(THERE);
+    scene.arrives(&from_romeo(
+        &join("romeo").replace("'/></presence>", "'><history maxstanzas='0'/></x></presence>"),
+    ));
+    scene.sends(A, &says("2"));
+    scene.passes(3);
+    scene.reaches(THERE);
+    assert_eq!(texts(&all_sent(&mut scene)), ["1", "2"]);
+}
+
 /// R1: the occupants of a server that is gone must not stay for ever.
 #[test]
 fn unreachable_remote_occupant_is_removed() {
