@@ -104,7 +104,7 @@ pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
                 let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
                 (&mut latest, arrival.stream, is_first && ready.is_some_and(|ready| ready < message.sent))
             };
-            if is_judged {
+            if is_judged && !is_in_room_twice(message) {
                 let before = latest.insert((reader, conversation(message)), (arrival.order, number));
                 let (order, other) = before.unwrap_or_default();
                 let what =
@@ -113,6 +113,12 @@ pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
             }
         }
     }
+}
+
+/// Such a message has no single place, and an occupant may have been there only for its repeat.
+fn is_in_room_twice(message: &Message) -> bool {
+    let mut ids = message.arrivals.iter().filter_map(|arrival| arrival.archive_id.as_ref());
+    matches!(message.to, Address::Room(_)) && ids.next().is_some_and(|first| ids.any(|id| id != first))
 }
 
 fn check_errors(history: &History, number: usize, message: &Message, findings: &mut Findings) {

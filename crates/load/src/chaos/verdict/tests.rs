@@ -414,6 +414,16 @@ fn repeat_in_a_later_stay_has_no_order() {
 }
 
 #[test]
+fn message_twice_in_a_room_has_no_order() {
+    let mut history = good();
+    delay(&mut history, SAID, BOB_LAPTOP);
+    history.messages[SAID].arrivals.last_mut().unwrap().archive_id = Some("again".to_owned());
+    history.archives[ROOM_ARCHIVE].entries.push((SAID, "again".to_owned()));
+    let failed = failed(&history, &Demands::default());
+    assert!(failed.contains(&Check::Doubled) && !failed.contains(&Check::OutOfOrder), "{failed:?}");
+}
+
+#[test]
 fn wrong_recipients_are_found() {
     check(&[Check::Misdelivered, Check::Archive], |history| arrive(history, CHAT, ABROAD_LAPTOP));
     for (message, stream) in [(SAID, BOB_PHONE), (ITEM, BOB_LAPTOP)] {
