@@ -8,6 +8,7 @@
 use super::replay::Replay;
 use super::resource::{Management, Reading, Resource};
 use super::unacknowledged::{Pending, Source};
+use crate::Hosts;
 use crate::stanza::xep_0334_hints;
 use crate::user::User;
 use crate::user::load::epoch_of;
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use stentor_engine::limits::{ATTACH_TIME_MAX, ENTITY_EVENTS_MAX};
 use stentor_engine::{Attach, Effects, Event, Expected, FromSession, LogId};
 use stentor_engine::{Now, OutboundCopy, SessionKey, Snapshot, TakenOver, ToSession};
-use stentor_xmpp::{Counter, PresenceType, Stanza, StreamCondition, StreamError, Unacknowledged};
+use stentor_xmpp::{Counter, PresenceType, Stanza, StreamCondition, StreamError, Unacknowledged, ns};
 
 /// Sessions that were asked to attach, and have not. A session that drops out of this list is asked again with its
 /// next event.
@@ -316,7 +317,7 @@ impl User {
                     self.held(entry);
                     Source::Log(entry)
                 }
-                None if is_kept_message(&bytes) => Source::Memory(Arc::default()),
+                None if is_kept_message(&bytes, &self.hosts) => Source::Memory(Arc::default()),
                 None => Source::Passing,
             };
             let size = bytes.len();
@@ -372,7 +373,15 @@ fn is_last_of(expected: &Expected, event: &Event) -> bool {
     }
 }
 
-fn is_kept_message(bytes: &[u8]) -> bool {
+/// Carbons and the events of our rooms are no such messages. They were made for one client, and no other needs them.
+fn is_kept_message(bytes: &[u8], hosts: &Hosts) -> bool {
+    let is_copy = |stanza: &Stanza| {
+        let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
+        stanza.child_in(ns::CARBONS).is_some_and(|(_, child)| child.name != "private")
+            || hosts.has_rooms(from.domain()) && stanza.has_child("event", ns::PUBSUB_EVENT)
+    };
     let stanza = bytes.starts_with(b"<message").then(|| std::str::from_utf8(bytes).ok()).flatten();
-    stanza.and_then(|text| Stanza::parse(text).ok()).is_some_and(|stanza| xep_0334_hints::is_kept(&stanza))
+    stanza
+        .and_then(|text| Stanza::parse(text).ok())
+        .is_some_and(|stanza| xep_0334_hints::is_kept(&stanza) && !is_copy(&stanza))
 }

@@ -203,6 +203,22 @@ fn takeover_and_resumption_repeat_nothing() {
 }
 
 #[test]
+fn stream_ending_after_a_takeover_passes_nothing_on() {
+    let mut scene = scene();
+    logs_in(&mut scene, LAPTOP);
+    speaks(&mut scene, &["1"]);
+    scene.sends(LAPTOP, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
+    scene.sends(
+        B,
+        &format!("<message to='{A}' type='chat'><body>2</body><no-store xmlns='urn:xmpp:hints'/></message>"),
+    );
+    assert_eq!(texts(&mut scene, LAPTOP), "[1] 2");
+    scene.reloads(BOB);
+    scene.closes(LAPTOP);
+    assert_eq!(texts(&mut scene, B), "[1]");
+}
+
+#[test]
 fn lost_notice_is_repeated_after_a_crash() {
     let mut scene = scene();
     scene.sends(A, &request("nick='ann'", &["messages"]));
