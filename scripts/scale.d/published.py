@@ -20,7 +20,7 @@ from servers import CONTACTS
 from services import EjabberdServices, ProsodyServices, StentorServices
 
 ORDINARY_RATE = 200
-SERVER_SECONDS = 240
+SERVER_SECONDS = 360
 # The columns of the two tables. A number stands for Stentor on PostgreSQL with so many members.
 ARCHIVING = {
     "Prosody": ProsodyArchive, "ejabberd": peers.Ejabberd, "ejabberd, backport": peers.Backported,
