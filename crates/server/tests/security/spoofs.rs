@@ -124,8 +124,11 @@ fn forged_carbons(server: &Server) {
     ));
     let got = victim.until("<body>f</body>");
     assert!(got.contains("from='s103@example.org/b'") && !got.contains("from='s103@example.org'"), "{got}");
-    // A stored message has the same sender.
-    drop((victim, other));
+    // A stored message has the same sender. It must not go to a connection whose end the server has yet to notice.
+    for mut client in [victim, other] {
+        client.send("<presence type='unavailable'/>");
+        client.settle();
+    }
     mallory.send(&format!(
         "<message to='s103@example.org' type='chat'>{}<body>late</body></message>",
         copied("sent", "")
