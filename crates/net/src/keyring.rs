@@ -1,8 +1,10 @@
 //! The certificates and keys of the hosts. The ports for clients, browsers and other servers share them.
 
-use rustls::ServerConfig;
-use rustls::server::{ClientHello, ResolvesServerCert, StoresServerSessions};
+use crate::tickets::{DAY, TicketSecret};
+use rustls::pki_types::UnixTime;
+use rustls::server::{ClientHello, ProducesTickets, ResolvesServerCert, StoresServerSessions};
 use rustls::sign::CertifiedKey;
+use rustls::{CipherSuite, ServerConfig};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt;
@@ -17,6 +19,11 @@ pub trait CertificateSource: fmt::Debug + Send + Sync {
     /// The certificate of a host. It comes before one that was given to
     /// [`Certificates::new`](crate::Certificates::new). It is called in each handshake, so it must be quick.
     fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>>;
+
+    /// The secret of a cluster's members. Without it, a client resumes TLS from the cache of this process.
+    fn ticket_secret(&self) -> Option<&TicketSecret> {
+        None
+    }
 }
 
 #[derive(Debug)]
@@ -75,15 +82,19 @@ pub(crate) struct Shown {
     resolver: Resolver,
     sessions: Arc<dyn StoresServerSessions>,
     certificate: OnceLock<Arc<CertifiedKey>>,
+    /// Set by the client's hello: true if the client has TLS 1.3.
+    has_tls13: OnceLock<bool>,
 }
 
 impl Shown {
     /// Returns a copy of the settings for one handshake, and what that will show.
     pub(crate) fn by(settings: &ServerConfig, resolver: Resolver) -> (Arc<ServerConfig>, Arc<Self>) {
         let sessions = Arc::clone(&settings.session_storage);
-        let shown = Arc::new(Self { resolver, sessions, certificate: OnceLock::new() });
+        let shown =
+            Arc::new(Self { resolver, sessions, certificate: OnceLock::new(), has_tls13: OnceLock::new() });
         let mut settings = settings.clone();
         (settings.cert_resolver, settings.session_storage) = (shown.clone(), shown.clone());
+        settings.ticketer = shown.clone();
         (Arc::new(settings), shown)
     }
 
@@ -106,15 +117,25 @@ impl Shown {
         Some(self.certificate.get()?.cert.first()?)
     }
 
-    /// The name of a session in the cache. A certificate ends with its signature, which no other one has.
+    /// Identifies the certificate. It ends with its signature, which no other one has.
+    fn signature(&self) -> &[u8] {
+        self.leaf().and_then(<[u8]>::last_chunk::<32>).unwrap_or(&[0; 32])
+    }
+
+    /// The name of a session in the cache.
     fn session(&self, id: &[u8]) -> Vec<u8> {
-        let end = self.leaf().and_then(<[u8]>::last_chunk::<32>).unwrap_or(&[0; 32]);
-        [id, end].concat()
+        [id, self.signature()].concat()
+    }
+
+    fn ticket_secret(&self) -> Option<&TicketSecret> {
+        self.resolver.keyring.source.ticket_secret().filter(|_| self.has_tls13.get() == Some(&true))
     }
 }
 
 impl ResolvesServerCert for Shown {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        // RFC 8446 9.1: each client of TLS 1.3 has this suite.
+        self.has_tls13.get_or_init(|| hello.cipher_suites().contains(&CipherSuite::TLS13_AES_128_GCM_SHA256));
         let found = self.resolver.resolve(hello)?;
         Some(Arc::clone(self.certificate.get_or_init(|| found)))
     }
@@ -135,5 +156,23 @@ impl StoresServerSessions for Shown {
 
     fn can_cache(&self) -> bool {
         self.sessions.can_cache()
+    }
+}
+
+impl ProducesTickets for Shown {
+    fn enabled(&self) -> bool {
+        self.ticket_secret().is_some()
+    }
+
+    fn lifetime(&self) -> u32 {
+        DAY
+    }
+
+    fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
+        self.ticket_secret()?.seal(UnixTime::now().as_secs(), self.signature(), session)
+    }
+
+    fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
+        self.ticket_secret()?.open(UnixTime::now().as_secs(), self.signature(), ticket)
     }
 }

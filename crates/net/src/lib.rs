@@ -16,6 +16,7 @@ mod proxy;
 mod proxy_protocol;
 mod session;
 mod tally;
+mod tickets;
 mod tls;
 #[cfg(test)]
 mod tls_tests;
@@ -29,5 +30,6 @@ pub use listener::{Listener, Port, Security, listen};
 pub use proxy::Proxy;
 pub use proxy_protocol::skip_proxy_header;
 pub use session::{Services, SessionLimits, invitation_label};
+pub use tickets::TicketSecret;
 pub use tls::{Certificates, HostCertificate, OldestTls, TlsError};
 pub use web::{Passed, Visitor, Web, WebLimits};

@@ -273,7 +273,7 @@ fn config(
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     // RFC 9266 4.2, RFC 7627: without it, an attacker between two connections can make them share their secrets.
     config.require_ems = true;
-    // This server does not resume TLS across members, and early data must not carry SASL (XEP-0388 6.3).
+    // A ticket can be used twice, and early data must not carry SASL (XEP-0388 6.3).
     config.max_early_data_size = 0;
     // RFC 8446 C.4: a client needs a ticket for each connection that it opens at once. Each takes a place in the cache.
     config.send_tls13_tickets = 1;

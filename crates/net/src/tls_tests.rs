@@ -8,8 +8,8 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, ServerConnection};
 use stentor_stream::TlsInfo;
 
-use crate::CertificateSource;
 use crate::tls::{Certificates, HostCertificate, OldestTls};
+use crate::{CertificateSource, TicketSecret};
 
 /// A server whose hosts have no services. It may have a certificate for all of them.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +22,24 @@ impl CertificateSource for Source {
 
     fn certificate_of(&self, _: &str) -> Option<Arc<CertifiedKey>> {
         self.0.lock().unwrap().clone()
+    }
+}
+
+/// A member of a cluster.
+#[derive(Debug)]
+struct Member(TicketSecret);
+
+impl CertificateSource for Member {
+    fn host_of(&self, domain: &str) -> Option<Box<str>> {
+        Some(domain.into())
+    }
+
+    fn certificate_of(&self, _: &str) -> Option<Arc<CertifiedKey>> {
+        None
+    }
+
+    fn ticket_secret(&self) -> Option<&TicketSecret> {
+        Some(&self.0)
     }
 }
 
@@ -39,10 +57,19 @@ fn host(domain: &str, name: &str) -> HostCertificate {
 
 /// A client that trusts these certificates.
 fn client(known: &[CertificateDer<'static>]) -> Arc<ClientConfig> {
+    client_with(rustls::DEFAULT_VERSIONS, known)
+}
+
+fn client_with(
+    versions: &[&'static rustls::SupportedProtocolVersion],
+    known: &[CertificateDer<'static>],
+) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     known.iter().for_each(|one| roots.add(one.clone()).unwrap());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
+    let config =
+        ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(versions).unwrap();
     let mut config = config.with_root_certificates(roots).with_no_client_auth();
     config.alpn_protocols = vec![b"xmpp-client".to_vec()];
     Arc::new(config)
@@ -96,4 +123,27 @@ fn replaced_certificate_ends_resumption() {
     *source.0.lock().unwrap() = Some(Arc::new(key.unwrap()));
     assert_eq!(next().peer_certificates(), Some(&*new.chain));
     assert_eq!(next().handshake_kind(), Some(HandshakeKind::Resumed));
+}
+
+#[test]
+fn only_tls_1_3_resumes_at_another_member() {
+    use HandshakeKind::{Full, Resumed};
+    use rustls::version::{TLS12, TLS13};
+    let (shared, other) = (host("a.example", "a.example"), host("a.example", "a.example"));
+    let member = |secret: u8, HostCertificate { chain, key, .. }: &HostCertificate| {
+        let host =
+            HostCertificate { chain: chain.clone(), key: key.clone_key(), ..host("a.example", "a.example") };
+        Certificates::new(vec![host], Box::new(Member(TicketSecret::new(&[secret; 32]))), OldestTls::V1_2)
+            .unwrap()
+    };
+    for (version, second, expected) in [
+        (&TLS13, member(1, &shared), Resumed),
+        (&TLS13, member(2, &shared), Full),
+        (&TLS13, member(1, &other), Full),
+        (&TLS12, member(1, &shared), Full),
+    ] {
+        let client = client_with(&[version], &[shared.chain.clone(), other.chain.clone()].concat());
+        assert_eq!(connect(&member(1, &shared), &client, "a.example").1.handshake_kind(), Some(Full));
+        assert_eq!(connect(&second, &client, "a.example").1.handshake_kind(), Some(expected), "{version:?}");
+    }
 }

@@ -8,9 +8,9 @@ use std::time::{Instant, SystemTime};
 
 use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
-use stentor_config::{Config, ProfileConfig, expiry};
+use stentor_config::{Config, ProfileConfig, expiry, read_gossip_keys};
 use stentor_jobs::certificates::{self, Keystore, Settings};
-use stentor_net::{CertificateSource, Certificates};
+use stentor_net::{CertificateSource, Certificates, TicketSecret};
 use stentor_store::Store;
 
 use super::catalog::patiently;
@@ -37,7 +37,10 @@ pub(crate) fn load_certificates(
     keystore: &Arc<Keystore>,
 ) -> Result<Certificates, ServeError> {
     let (table, keystore) = (table.clone(), Arc::clone(keystore));
-    let source = Keys { table, keystore, profiles: config.profiles.clone(), read: Mutex::default() };
+    // The cluster reads this file too, and reports its errors.
+    let shared = config.cluster.as_ref().and_then(|member| read_gossip_keys(&member.gossip_keys).ok());
+    let tickets = shared.and_then(|keys| keys.first().map(|key| TicketSecret::new(key)));
+    let source = Keys { table, keystore, tickets, profiles: config.profiles.clone(), read: Mutex::default() };
     Ok(Certificates::new(certificates(config)?, Box::new(source), oldest_tls(config))?)
 }
 
@@ -48,6 +51,7 @@ type Files = (PathBuf, PathBuf);
 struct Keys {
     table: Table,
     keystore: Arc<Keystore>,
+    tickets: Option<TicketSecret>,
     profiles: Vec<ProfileConfig>,
     /// Domains with the same files share an entry.
     read: Mutex<HashMap<Files, Read>>,
@@ -92,6 +96,10 @@ impl CertificateSource for Keys {
         };
         self.read().insert(files, read.clone());
         read.key
+    }
+
+    fn ticket_secret(&self) -> Option<&TicketSecret> {
+        self.tickets.as_ref()
     }
 }
 
