@@ -4,7 +4,7 @@
 use super::RemoteDomain;
 use super::link::{Open, State};
 use crate::hosts::privileged::{announced_delegations, announced_privileges};
-use stentor_engine::{Effects, FromSession, LogId, Now, PeerOrder, SessionKey, ToSession};
+use stentor_engine::{Effects, FromSession, LogId, Lost, Now, PeerOrder, SessionKey, ToSession};
 use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, StreamCondition};
 
 /// The error for senders while a component is not connected.
@@ -104,7 +104,7 @@ impl RemoteDomain {
                 continue;
             }
             if !under_way.is_empty() && (link.note_failure() || has_several) {
-                culprits.extend(link.blame(false));
+                culprits.extend(link.blame(&Lost::Cut(away())));
             }
             link.was_cut = link.give_up();
             link.state = State::Idle;

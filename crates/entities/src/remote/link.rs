@@ -7,7 +7,7 @@ use super::superseded::Later;
 use super::watchers::Watchers;
 use crate::stanza::xep_0334_hints;
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{Effects, ForwardName, Now, PeerLink, SessionKey};
+use stentor_engine::{Effects, ForwardName, Lost, Now, PeerLink, SessionKey};
 use stentor_xmpp::{BareJid, Kind, MessageType, PresenceType, Stanza, StanzaError};
 
 /// A stanza for the remote domain.
@@ -19,7 +19,7 @@ pub(super) struct Item {
     /// When it was sent, milliseconds since 1970 UTC.
     pub(super) at: u64,
     /// How often a stream ended because of this stanza, as far as can be known. With 1 or more it is a suspect: it is
-    /// sent alone, so that the next end of a stream proves which stanza is the cause.
+    /// sent with few others or alone, so that the next ends of streams prove which stanza is the cause.
     pub(super) offences: u8,
     /// Its place among the stanzas of its link.
     number: u64,
@@ -49,6 +49,16 @@ impl Item {
 
     fn is_suspect(&self) -> bool {
         self.offences > 0
+    }
+
+    /// The most stanzas that may be under way together with it, once the peer has handled so many of this connection.
+    /// A peer that has crashed makes up to a thousand suspects. One at a time, they would take as many round trips.
+    fn window(&self, handled: usize) -> usize {
+        match self.offences {
+            0 => UNDER_WAY_MAX,
+            1 => handled.clamp(1, UNDER_WAY_MAX),
+            _ => 1,
+        }
     }
 
     /// True for the error of a message. Its recipient would otherwise believe that the message has arrived.
@@ -274,23 +284,15 @@ impl Link {
         self.waiting.push_front(item);
     }
 
-    /// The next stanza to be sent, if the connection accepts more. The peer must handle each suspect before the next
-    /// stanza is sent.
+    /// The next stanza to be sent, if the connection accepts more.
     pub(super) fn next(&mut self) -> Option<Item> {
-        match &self.state {
-            State::Open(open) if open.under_way.len() < UNDER_WAY_MAX => {
-                let under_way = open.under_way.back().map(|(_, item)| item);
-                let is_alone =
-                    |item: &Item| item.is_suspect() || self.waiting.front().is_some_and(Item::is_suspect);
-                if under_way.is_some_and(is_alone) {
-                    return None;
-                }
-                let item = self.waiting.pop_front()?;
-                self.bytes -= item.stanza.size();
-                Some(item)
-            }
-            _ => None,
-        }
+        let State::Open(open) = &self.state else { return None };
+        let handled = open.under_way.front().map_or(open.sent, |(number, _)| number - 1) as usize;
+        let has_room = |item: &Item| open.under_way.len() < item.window(handled);
+        let is_open = open.under_way.back().is_none_or(|(_, last)| has_room(last));
+        let item = self.waiting.pop_front_if(|next| is_open && has_room(next))?;
+        self.bytes -= item.stanza.size();
+        Some(item)
     }
 
     /// Removes and returns the waiting stanzas that `is_wanted` selects.
@@ -360,15 +362,20 @@ impl Link {
         self.push(Item { number: self.last, ..item });
     }
 
-    /// The connection has ended because of a stanza that the peer had not handled. Each of these becomes a suspect. If
-    /// there is only one, and it was a suspect already, it is removed and returned. `is_certain` is false if the end
-    /// can have another cause. Then this must happen several times.
-    pub(super) fn blame(&mut self, is_certain: bool) -> Option<Item> {
+    /// The connection has ended, perhaps because of a stanza that the peer had not handled. Each of these becomes a
+    /// suspect. If there is only one, and it was a suspect already, it is removed and returned. After a cut, this must
+    /// happen several times.
+    pub(super) fn blame(&mut self, why: &Lost) -> Option<Item> {
         let State::Open(open) = &mut self.state else { return None };
         let is_alone = open.under_way.len() == 1;
         for (_, item) in &mut open.under_way {
-            let is_proved = is_certain && is_alone && item.is_suspect();
-            item.offences = if is_proved { OFFENCES_MAX } else { item.offences.saturating_add(1) };
+            item.offences = match why {
+                Lost::Cut(_) if is_alone => item.offences + 1,
+                _ if is_alone && item.is_suspect() => OFFENCES_MAX,
+                // The peer has named a stanza as the cause, so each goes alone from now on.
+                Lost::Offended(_) => item.offences.max(2),
+                _ => item.offences.max(1),
+            };
         }
         open.under_way.pop_front_if(|(_, item)| item.offences >= OFFENCES_MAX).map(|(_, item)| item)
     }

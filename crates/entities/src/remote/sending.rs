@@ -114,12 +114,12 @@ impl RemoteDomain {
         // example if the peer closes an idle stream.
         let (is_again, culprit) = match &why {
             Lost::Failed(_) | Lost::Hopeless(_) => (true, None),
-            Lost::Offended(_) => (it.note_failure(), it.blame(true)),
+            Lost::Offended(_) => (it.note_failure(), it.blame(&why)),
             Lost::Closed if !is_unanswered => (false, None),
             Lost::Closed | Lost::Cut(_) => {
                 let is_again = it.note_failure();
                 let is_blamed = is_again || it.has_suspect();
-                (is_again, is_blamed.then(|| it.blame(matches!(why, Lost::Closed))).flatten())
+                (is_again, is_blamed.then(|| it.blame(&why)).flatten())
             }
         };
         it.was_cut = it.give_up();

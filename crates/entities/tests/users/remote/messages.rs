@@ -117,6 +117,27 @@ fn rejected_message_does_not_block_others() {
     assert_eq!(scene.message(6, Some(5)), ["send 6"], "at full speed again");
 }
 
+/// The other server has crashed several times in a row, with many messages under way.
+#[test]
+fn many_suspects_take_few_round_trips() {
+    let mut scene = Scene::new();
+    (1..=1_000).for_each(|id| drop(scene.message(id, (id > 1).then(|| id - 1))));
+    for _ in 0..2 {
+        assert_eq!(scene.ready(true).len(), 1_000);
+        scene.lost(Lost::Cut);
+    }
+    scene.after(7_000);
+    scene.ready(true);
+    [1, 2, 4].into_iter().for_each(|count| drop(scene.handled(count)));
+    scene.lost(Lost::Cut);
+    let count = |done: Vec<String>| done.iter().filter(|it| it.starts_with("send")).count() as u64;
+    let mut rounds = vec![count(scene.ready(true))];
+    while rounds.last() != Some(&0) {
+        rounds.push(count(scene.handled(rounds.iter().sum())));
+    }
+    assert_eq!(rounds, [1, 1, 2, 4, 8, 16, 32, 64, 128, 256, 484, 0]);
+}
+
 /// The other server crashes at this message each time. Networks break too, so a few times prove nothing.
 #[test]
 fn message_that_cuts_the_connection_each_time_is_returned() {
