@@ -372,8 +372,11 @@ impl Mail {
     fn repeat_after_gap(&mut self, now: Now, target: &Key, effects: &mut Effects) {
         let missing = self.outbox.unsettled.values().find(|entry| entry.target == *target);
         if missing.is_some_and(|entry| !entry.is_repeated || entry.sent + GAP_PAUSE <= now.monotonic) {
-            self.repeat(now, Some(target), effects);
+            return self.repeat(now, Some(target), effects);
         }
+        // This may be the only report that the recipient can be reached again. So the timer repeats the messages soon.
+        let own = self.outbox.unsettled.values_mut().filter(|entry| entry.target == *target);
+        own.for_each(|entry| entry.waits = false);
     }
 
     /// The timer [`REPEAT`] has run out.
@@ -418,5 +421,27 @@ impl Mail {
             self.outbox.is_repeat_due = true;
             effects.timer(REPEAT_AFTER, REPEAT);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_engine::Sent;
+    use stentor_xmpp::{BareJid, MessageType};
+
+    #[test]
+    fn call_right_after_a_repeat_is_not_lost() {
+        let jid = |text| BareJid::parse(text).unwrap();
+        let (target, at) = (Key::Domain(jid("b.example")), |monotonic| Now { monotonic, unix: 1 });
+        let mut mail = Mail::new(Key::User(jid("a@a.example")), Planted::default());
+        let letter = Letter::own(Stanza::message(MessageType::Chat));
+        let id = mail.send(at(1), target.clone(), letter, &mut Effects::new());
+        for outcome in [Outcome::Gap, Outcome::Waiting, Outcome::Gap] {
+            mail.confirmed(at(2), Confirm { id, target: target.clone(), outcome }, &mut Effects::new());
+        }
+        let mut effects = Effects::new();
+        mail.repeat_due(at(2 + REPEAT_AFTER), &mut effects);
+        assert!(matches!(effects.sent(), [Sent::Event(_, Event::Forward(_))]), "{effects:?}");
     }
 }
