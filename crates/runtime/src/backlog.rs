@@ -64,6 +64,11 @@ pub(crate) fn sent(count: usize) {
     SENT.set(SENT.get().saturating_add(count));
 }
 
+/// True if this arbiter has no event to handle, and no write under way.
+pub(crate) fn is_empty() -> bool {
+    BACKLOG.get() == 0
+}
+
 /// True if this arbiter has too much to do, or another member does not keep up with it.
 pub fn is_behind() -> bool {
     BACKLOG.get() >= BACKLOG_MAX || has_crowded_link()

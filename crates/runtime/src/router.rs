@@ -113,6 +113,19 @@ impl Handler<Wind> for Router {
     }
 }
 
+/// Asks whether the arbiter's backlog is empty.
+#[derive(Message)]
+#[rtype(result = "bool")]
+pub(crate) struct IsDone;
+
+impl Handler<IsDone> for Router {
+    type Result = bool;
+
+    fn handle(&mut self, _: IsDone, _: &mut Self::Context) -> bool {
+        crate::backlog::is_empty()
+    }
+}
+
 impl Handler<Count> for Router {
     type Result = actix::MessageResult<Count>;
 

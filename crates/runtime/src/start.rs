@@ -8,7 +8,7 @@ use crate::metrics::{Figure, Figures, Latency};
 use crate::preload::{self, Waking};
 use crate::questions::Answering;
 use crate::relayed::Relayed;
-use crate::router::{Count, Install, Parcel, Parcels, Router, RouterAddress, Wind};
+use crate::router::{Count, Install, IsDone, Parcel, Parcels, Router, RouterAddress, Wind};
 use crate::settings::Settings;
 use actix::{Actor, Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
@@ -227,6 +227,16 @@ impl Administration {
         self.wind(Wind::Up).await;
         // The question for the count waits behind the messages to the entities.
         self.count().await;
+    }
+
+    /// True if no arbiter has an event to handle, or a write under way. An event between two of them is not seen.
+    pub async fn is_done(&self) -> bool {
+        for router in &self.shared.routers {
+            if router.0.send(IsDone).await.is_ok_and(|is_done| !is_done) {
+                return false;
+            }
+        }
+        true
     }
 
     async fn wind(&self, wind: Wind) {

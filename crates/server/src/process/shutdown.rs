@@ -53,8 +53,9 @@ async fn close(parts: Parts<'_>, drain: Duration) {
     if let Err(error) = control {
         tracing::error!(%error, "control socket failed");
     }
-    if let Some(cluster) = cluster {
-        wiring::leave_cluster(cluster).await;
+    match cluster {
+        Some(cluster) => wiring::leave_cluster(cluster).await,
+        None => finish_events(&runtime.administration()).await,
     }
     if let Some(http) = http {
         http.stop().await;
@@ -90,6 +91,20 @@ async fn finish_peers(federation: Option<&Federation>) {
     };
     // A server that does not close its stream in time is cut off.
     let _ = timeout(PEERS_TIME, all_gone).await;
+}
+
+/// Waits until the last stanzas have reached their recipients. A room sends presence only after its write, and the account
+/// then stores it with the streams that the next process resumes.
+async fn finish_events(administration: &Administration) {
+    let all_done = async {
+        // The second look sees the events that were between two arbiters at the first.
+        while !(administration.is_done().await && administration.is_done().await) {
+            tokio::time::sleep(DRAIN_CHECK).await;
+        }
+    };
+    if timeout(PEERS_TIME, all_done).await.is_err() {
+        tracing::warn!("some stanzas were still under way at the stop");
+    }
 }
 
 /// Asks the sessions to end, and gives them some time. Then everything that is only in memory is written.
