@@ -5,7 +5,7 @@ use crate::Hosts;
 use crate::seldom::{Empty, Seldom};
 use std::collections::VecDeque;
 use stentor_engine::{Command, Effects, Event, FromSession, SessionKey};
-use stentor_xmpp::{Jid, Stanza, StanzaError};
+use stentor_xmpp::{Jid, Kind, MessageType, Stanza, StanzaError};
 
 /// Stanzas of one other sender that wait behind its first. Further ones are declined, and a sender that keeps them
 /// repeats them. Those of a client are limited by its session's window.
@@ -55,6 +55,18 @@ fn stanza_of(event: &Event) -> Option<&Stanza> {
 fn is_next_in_stream(later: &Event, earlier: &Event) -> bool {
     matches!((later, earlier), (Event::Command(_, Command::Deliver(later)), Event::Command(_, Command::Deliver(earlier)))
         if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
+}
+
+/// True for what a room of this server tells its occupants. It must not wait behind a private message of one of them:
+/// the room repeats nothing that is declined.
+fn is_of_room_itself(event: &Event, hosts: &Hosts) -> bool {
+    let Event::Relay(stanza) = event else { return false };
+    let is_private = |from: &Jid| {
+        !from.is_bare()
+            && stanza.kind() == Kind::Message
+            && matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal)
+    };
+    stanza.from().is_some_and(|from| hosts.has_rooms(from.domain()) && !is_private(from))
 }
 
 impl Line {
@@ -125,7 +137,8 @@ impl Parked {
     /// Returns the event, unless an earlier one of its sender waits.
     pub(crate) fn pass(&mut self, event: Event, hosts: &Hosts, effects: &mut Effects) -> Option<Event> {
         let bytes = self.0.iter().map(|line| line.bytes).sum::<usize>();
-        let Some(line) = self.0.iter_mut().find(|line| line.takes(&event)) else { return Some(event) };
+        let line = self.0.iter_mut().find(|line| line.takes(&event));
+        let Some(line) = line.filter(|_| !is_of_room_itself(&event, hosts)) else { return Some(event) };
         if line.client.is_none() && (line.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
             hosts.decline(event, effects);
         } else {

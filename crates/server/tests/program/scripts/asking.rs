@@ -105,3 +105,20 @@ fn each_hook_that_decides_can_ask() {
     assert!(got.contains("<body>1<") && got.contains("spam 3."), "{got}");
     has(&enter(&mut romeo, room, "spam"), "spam 5.");
 }
+
+#[test]
+fn room_goes_on_while_a_private_message_waits() {
+    const ROOM: &str = "den@rooms.example.org";
+    let (server, service) = (start(), service());
+    let script = example("moderation").replace("function sent", "function received");
+    install(&server, &script, &settings(&service, "answer_seconds_max = 30"));
+    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    enter(&mut juliet, ROOM, "juliet");
+    let accept = format!("<query xmlns='{MUC}#owner'><x xmlns='jabber:x:data' type='submit'/></query>");
+    stentor_testkit::client::ask(&mut juliet, ROOM, "set", &accept);
+    enter(&mut romeo, ROOM, "romeo");
+    juliet.send(&chat(&format!("{ROOM}/romeo"), "hang"));
+    wait_for("the service is asked", || service.requests().len() == 1);
+    say(&mut juliet, ROOM, "to all");
+    assert_eq!(bodies(&romeo.until("<body>to all<")), ["to all"]);
+}
