@@ -114,6 +114,8 @@ elements! { NS;
         has_more: bool = Flag("more", "1"),
         clients: Vec<FullJid> = Addresses("to", NS),
     }
+    /// In the history for a client of another server: this message may still come as an [`Advance`].
+    Awaited = "awaited" { id: LogId }
     /// From the entity of another server to a room.
     Progress = "progress" {
         /// The other server has acknowledged all messages up to here.

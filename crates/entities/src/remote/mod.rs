@@ -139,7 +139,7 @@ impl Entity for RemoteDomain {
                 self.note_arrived(&stanza, effects);
             }
             Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}
-            Event::Relay(stanza) if self.gives_receipt(&stanza, effects) => {}
+            Event::Relay(stanza) if self.gives_receipt(&stanza, effects) || self.comes_later(&stanza) => {}
             Event::Relay(mut stanza) => match (inherited::take_mark(&mut stanza), &mut self.newer) {
                 (true, Some(newer)) if newer.replaces(&stanza) => {}
                 (false, Some(newer)) => {

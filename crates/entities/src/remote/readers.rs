@@ -9,7 +9,7 @@ use super::RemoteDomain;
 use super::link::{Item, Link, State};
 use super::outage::Outage;
 use crate::protocol::Internal;
-use crate::protocol::stay::{Advance, Progress, plain};
+use crate::protocol::stay::{Advance, Awaited, Progress, plain};
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Event, Key, LogId, Now};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
@@ -78,6 +78,12 @@ impl RemoteDomain {
             self.report_if_handled(&room, effects);
         }
         true
+    }
+
+    /// True for a message of a room's history that comes by a later step. It must not overtake those before it.
+    pub(super) fn comes_later(&self, stanza: &Stanza) -> bool {
+        let position = |room: &Jid| self.readers.0.get(&room.to_bare()).map(|reader| reader.position);
+        Awaited::within(stanza).is_some_and(|awaited| stanza.from().and_then(position) < Some(awaited.id))
     }
 
     /// Queues one copy of an accepted message. The queue may exceed its limit by the copies of one message, so that no

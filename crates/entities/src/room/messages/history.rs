@@ -169,16 +169,16 @@ impl Recent {
     }
 
     /// The messages that a client asks for, at most `most`, oldest first. The room stamps them with their times.
-    pub(crate) fn wanted(&self, wanted: Wanted, most: usize, room: &BareJid) -> Vec<Stanza> {
+    pub(crate) fn wanted(&self, wanted: Wanted, most: usize, room: &BareJid) -> Vec<(LogId, Stanza)> {
         let mut left = wanted.characters;
-        let mut chosen: Vec<Stanza> = Vec::new();
+        let mut chosen = Vec::new();
         for said in self.said.iter().rev().take(most.min(wanted.stanzas)) {
             let stanza = said.repeated(room);
             let Some(rest) = left.checked_sub(stanza.size()).filter(|_| said.at >= wanted.since) else {
                 break;
             };
             left = rest;
-            chosen.push(stanza);
+            chosen.push((said.id, stanza));
         }
         chosen.reverse();
         chosen
@@ -218,7 +218,7 @@ mod tests {
             let join = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
             let join = Element::parse(&join, "").expect("XML");
             let got = recent().wanted(Wanted::of(join.root(), NOW), 8, &room());
-            let bodies: Vec<String> = got.iter().filter_map(|stanza| stanza.text_of("body")).collect();
+            let bodies: Vec<String> = got.iter().filter_map(|(_, it)| it.text_of("body")).collect();
             let expected: Vec<String> = (first..=10).map(|number| number.to_string()).collect();
             assert_eq!(bodies, expected, "{history}");
         };

@@ -322,8 +322,11 @@ impl Room {
         let wanted = request.child("x", ns::MUC).map(|join| Wanted::of(join.root(), now.unix));
         let has_stay = self.occupants.stay_of(client).is_some_and(|stay| stay.id != 0);
         let start = has_stay.then(|| self.ids.text(self.last_said));
-        for mut said in self.recent.wanted(wanted.unwrap_or_default(), self.config.history_max, &self.jid) {
+        for (id, mut said) in
+            self.recent.wanted(wanted.unwrap_or_default(), self.config.history_max, &self.jid)
+        {
             start.iter().for_each(|after| Signal::Said { after, id: None }.add_to(&mut said));
+            self.mark_if_awaited(client, id, &mut said);
             self.send_to(&said, client, effects);
         }
         let set = self.subject.as_ref().and_then(|subject| {

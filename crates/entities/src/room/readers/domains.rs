@@ -4,7 +4,7 @@
 
 use super::catch_up::{Page, Reader};
 use crate::protocol::Internal;
-use crate::protocol::stay::{Advance, Progress};
+use crate::protocol::stay::{Advance, Awaited, Progress};
 use crate::room::collection::READERS;
 use crate::room::messages::Said;
 use crate::room::{Room, Timer};
@@ -59,6 +59,16 @@ impl Room {
             self.ask_domains_later(effects);
         }
         self.advance(domain, (said.after, said.id), clients, said.stanza.clone(), effects);
+    }
+
+    /// Marks a message of the history that is also under way to the client, which has asked to enter once more.
+    pub(crate) fn mark_if_awaited(&self, client: &FullJid, id: LogId, message: &mut Stanza) {
+        let settled =
+            self.domains.settled.iter().find(|(domain, _)| domain.jid().domain() == client.domain());
+        if settled.zip(self.occupants.stay_of(client)).is_some_and(|((_, at), stay)| id > stay.start.max(*at))
+        {
+            message.push(&Awaited { id }.to_element());
+        }
     }
 
     /// Handles the report of a domain. Returns false for other messages.

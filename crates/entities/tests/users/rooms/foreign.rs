@@ -122,6 +122,28 @@ fn repeated_request_to_enter_skips_no_message() {
     assert_eq!(texts(&all_sent(&mut scene)), ["1", "2"]);
 }
 
+#[test]
+fn history_of_a_repeated_request_overtakes_no_message() {
+    let (mut scene, _) = room();
+    scene.sends(A, &says("1"));
+    scene.sends(A, &says("2"));
+    scene.domain_dies(THERE);
+    scene.arrives(&from_romeo(
+        &join("romeo").replace("'/></presence>", "'><history maxstanzas='1'/></x></presence>"),
+    ));
+    scene.passes(3);
+    scene.reaches(THERE);
+    assert_eq!(texts(&all_sent(&mut scene)), ["1", "2"]);
+}
+
+#[test]
+fn history_has_messages_that_were_sent_already() {
+    let (mut scene, _) = room();
+    scene.sends(A, &says("1"));
+    scene.arrives(&from_romeo(&join("romeo")));
+    assert_eq!(texts(&all_sent(&mut scene)), ["1", "1"]);
+}
+
 /// R1: the occupants of a server that is gone must not stay for ever.
 #[test]
 fn unreachable_remote_occupant_is_removed() {
