@@ -218,7 +218,11 @@ impl Program for Luau {
             // A reload has replaced the scripts.
             engines.retain(|(code, _)| code.strong_count() > 0);
             match Engine::new(&self.code) {
-                Ok(engine) => engines.push_mut((Arc::downgrade(&self.code), engine)).1.run(call),
+                Ok(engine) => {
+                    let result = engine.run(call);
+                    engines.push((Arc::downgrade(&self.code), engine));
+                    result
+                }
                 Err(error) => (call, Err(error)),
             }
         });

@@ -164,15 +164,15 @@ fn not_imported(error: ImportError, path: &Path, place: &str, removal: Option<&s
             (ControlErrorKind::Refused, format!("{}: this is not a backup of Stentor", path.display()))
         }
         error @ ImportError::Newer(_) => (ControlErrorKind::Refused, format!("{}: {error}", path.display())),
-        error if let Some(removal) = removal => (
-            ControlErrorKind::Fault,
-            format!(
-                "{}: {error}. A part of the backup may be in {place} now: remove that ({removal}) before you \
-                 try again or start a server",
-                path.display()
-            ),
-        ),
-        error => (ControlErrorKind::Fault, format!("{}: {error}", path.display())),
+        error => {
+            let advice = removal.map(|removal| {
+                format!(
+                    ". A part of the backup may be in {place} now: remove that ({removal}) before you try again or \
+                     start a server"
+                )
+            });
+            (ControlErrorKind::Fault, format!("{}: {error}{}", path.display(), advice.unwrap_or_default()))
+        }
     };
     Failure::new(kind, message)
 }

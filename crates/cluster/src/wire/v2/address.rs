@@ -1,7 +1,7 @@
 //! The encoding of addresses: entities, slots with their epoch, sessions, and IP addresses of clients.
 
 use super::super::codec::Reader;
-use super::super::{self as wire, WireError};
+use crate::wire::{self, WireError};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Epoch, Key, MemberId, SessionKey, Slot};

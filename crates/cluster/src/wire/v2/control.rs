@@ -2,8 +2,8 @@
 
 use super::super::codec::{Reader, Writer};
 use super::super::greeting::Control;
-use super::super::{self as wire, Encoded, Received, Refusal, Version, WireError};
 use super::kind;
+use crate::wire::{self, Encoded, Received, Refusal, Version, WireError};
 use serde::{Deserialize, Serialize};
 use stentor_engine::MemberId;
 
