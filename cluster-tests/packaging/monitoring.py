@@ -12,7 +12,8 @@ import urllib.parse
 from trial import DEADLINE, ROOT, Trial, free_ports, opener, run, wait_for
 
 FILES = ROOT / "packaging/monitoring"
-SCHEDULE = "4 kill 8 1\n16 partition 9 2\n29 database-freeze 6\n"
+# Prometheus needs about eight seconds until it has seen all members, and the watch begins only then.
+SCHEDULE = "14 kill 8 1\n26 partition 9 2\n39 database-freeze 6\n"
 # The faults make these conditions true, though not for the minutes after which an alert fires.
 PROVOKED = {
     "StentorUnavailable", "StentorDown", "StentorNotReady", "StentorLeaseExpired", "StentorMemberMissing",
