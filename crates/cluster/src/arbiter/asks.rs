@@ -4,7 +4,7 @@ use crate::limits::ASKS_MAX;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use stentor_engine::{Ask, MemberId};
+use stentor_engine::{Ask, MemberId, Slot};
 
 /// A part of this process that waits for an answer.
 pub trait Asker {
@@ -26,6 +26,8 @@ struct Waiting<A> {
     whose: Whose<A>,
     /// The member that must answer, if it is another one.
     at: Option<MemberId>,
+    /// The slot of the entity of this member that has got the question.
+    slot: Option<Slot>,
 }
 
 /// The questions of one member, which its arbiters share.
@@ -80,7 +82,7 @@ impl<A: Asker> Asks<A> {
             return None;
         }
         let ask = Ask(self.next.fetch_add(1, Ordering::Relaxed));
-        waiting.insert(ask, Waiting { whose, at: None });
+        waiting.insert(ask, Waiting { whose, at: None, slot: None });
         Some(ask)
     }
 
@@ -102,6 +104,22 @@ impl<A: Asker> Asks<A> {
         if let Some(waiting) = self.lock().get_mut(&ask) {
             waiting.at = member;
         }
+    }
+
+    /// An entity of this slot has got the question.
+    pub(super) fn handed(&self, ask: Ask, slot: Slot) {
+        if let Some(waiting) = self.lock().get_mut(&ask) {
+            waiting.slot = Some(slot);
+        }
+    }
+
+    /// The questions that entities of the selected slots have got and not answered, oldest first.
+    pub(super) fn handed_in(&self, is_meant: impl Fn(Slot) -> bool) -> Vec<Ask> {
+        let waiting = self.lock();
+        let meant = waiting.iter().filter(|(_, it)| it.slot.is_some_and(&is_meant));
+        let mut asks: Vec<Ask> = meant.map(|(ask, _)| *ask).collect();
+        asks.sort_unstable_by_key(|ask| ask.0);
+        asks
     }
 
     /// A member was removed. Its own questions are dropped, and those that it should answer.

@@ -7,16 +7,20 @@ use crate::unattended::without_session;
 use crate::wire::Source;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use stentor_engine::{Attach, Event, Key, MemberId, SessionKey, Slot, Table, ToSession};
+use stentor_engine::{Attach, Event, Key, MemberId, Reply, SessionKey, Slot, Table, ToSession};
 
 impl<D: Driver> Arbiter<'_, D> {
-    /// Installs a newer table. Entities of lost slots are dropped with their waiting effects. Sessions attach to the
-    /// next owners of their users. Waiting events are routed again.
+    /// Installs a newer table. Entities of lost slots are dropped with their waiting effects, and their questions
+    /// fail. Sessions attach to the next owners of their users. Waiting events are routed again.
     pub(super) fn install(&mut self, table: Arc<Table>) {
         let version = table.version();
         let moved = self.0.state().slots.install(table);
         if !moved.lost.is_empty() {
             self.0.drop_entities(&moved.lost);
+            let state = self.0.state();
+            let (number, arbiters) = (state.number, state.arbiters);
+            let is_lost = |slot| moved.lost.contains(&slot) && arbiter_of(slot, arbiters) == number;
+            self.0.asks().handed_in(is_lost).into_iter().for_each(|ask| self.answer(ask, Reply::Failed));
         }
         for slot in moved.lost {
             self.0.state().retiring.forget(slot);

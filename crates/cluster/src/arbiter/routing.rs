@@ -84,6 +84,9 @@ impl<D: Driver> Arbiter<'_, D> {
     }
 
     fn deliver(&mut self, key: &Key, epoch: Epoch, event: Event) {
+        if let Event::Command(ask, _) = &event {
+            self.0.asks().handed(*ask, key.slot());
+        }
         let handed = match self.0.hand(key, epoch, event) {
             Handed::Absent(event) => {
                 self.load(key, epoch);
