@@ -5,7 +5,7 @@ use crate::Hosts;
 use crate::seldom::{Empty, Seldom};
 use std::collections::VecDeque;
 use stentor_engine::{Command, Effects, Event, FromSession, SessionKey};
-use stentor_xmpp::{Jid, Kind, MessageType, Stanza, StanzaError};
+use stentor_xmpp::{Condition, Jid, Kind, MessageType, Stanza, StanzaError};
 
 /// Stanzas of one other sender that wait behind its first. Further ones are declined, and a sender that keeps them
 /// repeats them. Those of a client are limited by its session's window.
@@ -57,8 +57,7 @@ fn is_next_in_stream(later: &Event, earlier: &Event) -> bool {
         if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
 }
 
-/// True for what a room of this server tells its occupants. It must not wait behind a private message of one of them:
-/// the room repeats nothing that is declined.
+/// True for what a room of this server tells its occupants. It must not wait behind a private message of one of them.
 fn is_of_room_itself(event: &Event, hosts: &Hosts) -> bool {
     let Event::Relay(stanza) = event else { return false };
     let is_private = |from: &Jid| {
@@ -67,6 +66,14 @@ fn is_of_room_itself(event: &Event, hosts: &Hosts) -> bool {
             && matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal)
     };
     stanza.from().is_some_and(|from| hosts.has_rooms(from.domain()) && !is_private(from))
+}
+
+/// Declines a stanza as a full mailbox does. Accounts and rooms repeat presence after that error.
+fn decline(event: Event, hosts: &Hosts, effects: &mut Effects) {
+    match event {
+        Event::Relay(stanza) => hosts.refuse(&stanza, Condition::ResourceConstraint, effects),
+        event => hosts.decline(event, effects),
+    }
 }
 
 impl Line {
@@ -140,7 +147,7 @@ impl Parked {
         let line = self.0.iter_mut().find(|line| line.takes(&event));
         let Some(line) = line.filter(|_| !is_of_room_itself(&event, hosts)) else { return Some(event) };
         if line.client.is_none() && (line.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
-            hosts.decline(event, effects);
+            decline(event, hosts, effects);
         } else {
             line.bytes += stanza_of(&event).map_or(0, Stanza::size);
             line.events.push_back(event);
@@ -161,7 +168,7 @@ impl Parked {
     /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
     pub(crate) fn decline(&mut self, hosts: &Hosts, effects: &mut Effects) {
         let lines = self.0.extract_if(.., |line| line.client.is_none());
-        lines.flat_map(|line| line.events).for_each(|event| hosts.decline(event, effects));
+        lines.flat_map(|line| line.events).for_each(|event| decline(event, hosts, effects));
     }
 }
 
