@@ -45,6 +45,7 @@ pub struct Lanes<T = ()> {
     lanes: Vec<Lane<T>>,
     busy: Slots,
     refused: HashMap<Key, CommitError>,
+    sets_max: usize,
 }
 
 #[derive(Debug)]
@@ -92,7 +93,18 @@ impl<T> Lanes<T> {
     pub fn new(count: usize) -> Self {
         let lanes =
             (0..count).map(|_| Lane { under_way: Vec::new(), offers: Vec::new(), batches: 0 }).collect();
-        Self { waiting: VecDeque::new(), lanes, busy: Slots([0; _]), refused: HashMap::new() }
+        Self {
+            waiting: VecDeque::new(),
+            lanes,
+            busy: Slots([0; _]),
+            refused: HashMap::new(),
+            sets_max: BATCH_SETS_MAX,
+        }
+    }
+
+    /// The same lanes, for an engine whose batches may have so many sets.
+    pub fn with_sets_max(self, sets_max: usize) -> Self {
+        Self { sets_max, ..self }
     }
 
     /// Adds a write set behind all others. If its entity was refused before, returns the result at once. The gates of
@@ -113,7 +125,7 @@ impl<T> Lanes<T> {
         let lane = self.lanes.get_mut(lane).filter(|lane| lane.under_way.is_empty())?;
         let (mut sets, mut passed, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut busy = self.busy.clone();
-        while sets.len() < BATCH_SETS_MAX && bytes < BATCH_BYTES_MAX {
+        while sets.len() < self.sets_max && bytes < BATCH_BYTES_MAX {
             let Some((tag, slot, set)) = self.waiting.pop_front() else { break };
             if busy.hold_back(slot, &set) {
                 passed.push((tag, slot, set));
@@ -165,7 +177,7 @@ impl<T> Lanes<T> {
     /// The number of sets that wait, and that no batch holds back. It is counted up to the size of a batch.
     pub fn ready(&self) -> usize {
         let mut busy = self.busy.clone();
-        self.waiting.iter().filter(|(_, slot, set)| !busy.hold_back(*slot, set)).take(BATCH_SETS_MAX).count()
+        self.waiting.iter().filter(|(_, slot, set)| !busy.hold_back(*slot, set)).take(self.sets_max).count()
     }
 }
 

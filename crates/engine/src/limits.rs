@@ -17,7 +17,7 @@ pub const ENTITY_EVENTS_MAX: u32 = 4_096;
 pub const PANICS_MAX: u32 = 5;
 /// Bytes of the contact by which a log entry can be found. A longer address is cut.
 pub const CONTACT_BYTES_MAX: usize = 1_000;
-/// Write sets in one batch.
+/// Write sets in one batch, for each shard of the store.
 pub const BATCH_SETS_MAX: usize = 256;
 /// Bytes of values at which a batch accepts no further set.
 pub const BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;

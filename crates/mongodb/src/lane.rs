@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 use crate::connection::{Level, locked};
 use crate::heads::{Known, Tenure};
 use crate::layout::Holder;
-use crate::limits::ANSWER_TIME_MAX;
+use crate::limits::{ANSWER_TIME_MAX, BATCH_INTERVAL_MAX, BATCH_SHARDS_MAX};
 use crate::lookups::Lookups;
 use crate::part::{Claimed, Part, Statements};
 use crate::plan::Writes;
@@ -16,10 +16,11 @@ use crate::trouble::{Pause, Trouble};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use stentor_engine::limits::BATCH_SETS_MAX;
 use stentor_engine::{Batch, CommitError, Epoch, Key, Table};
 use stentor_store::limits::LANES_MAX;
 use stentor_store::rules::by_owner;
-use stentor_store::{Backend, Failure, Fault, OwnedRow, Owner, Reader, Refusal, Row, Sweeper};
+use stentor_store::{Backend, Batching, Failure, Fault, OwnedRow, Owner, Reader, Refusal, Row, Sweeper};
 
 pub(crate) struct MongoLane {
     target: Arc<Target>,
@@ -303,6 +304,12 @@ impl Backend for MongoLane {
 
     fn gather_time(&self) -> Option<Duration> {
         self.target.config.gather_time
+    }
+
+    /// Each shard gets a transaction, and that costs as much as fifty rows.
+    fn batching(&self) -> Batching {
+        let sets_max = BATCH_SETS_MAX * self.target.placement().shards().clamp(1, BATCH_SHARDS_MAX);
+        Batching { enough: sets_max / 2, sets_max, interval_max: BATCH_INTERVAL_MAX }
     }
 
     fn sweeper(&self) -> Option<Box<dyn Sweeper>> {

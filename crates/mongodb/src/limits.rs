@@ -21,7 +21,11 @@ pub(crate) const CONNECTIONS_MAX: u32 = 4_096;
 pub(crate) const EXPORT_ROWS_MAX: i64 = 4_096;
 /// Owners whose heads a server remembers at least. It remembers up to twice as many, in about 50 MB.
 pub(crate) const HEADS_KEPT: usize = 100_000;
+/// The most shards for which a batch has room. With more, its part on each is smaller.
+pub(crate) const BATCH_SHARDS_MAX: usize = 16;
 
+/// The longest interval between batches while commits queue up.
+pub(crate) const BATCH_INTERVAL_MAX: Duration = Duration::from_millis(60);
 /// The longest time for a command or a transaction.
 pub(crate) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// The longest time to create a collection, or to move an empty range of it.

@@ -57,6 +57,11 @@ impl Placement {
         self.0.get(usize::from(slot.number())).copied().unwrap_or_default()
     }
 
+    /// The number of shards that have slots.
+    pub(crate) fn shards(&self) -> usize {
+        Slot::all().filter(|slot| self.anchor(*slot) == slot.number()).count()
+    }
+
     /// All keys, in ranges that are on one shard each.
     pub(crate) fn spans(&self) -> Vec<Span> {
         let mut end = 0;

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
-use stentor_engine::limits::CONTACT_BYTES_MAX;
+use stentor_engine::limits::{BATCH_SETS_MAX, CONTACT_BYTES_MAX};
 use stentor_engine::{Batch, CommitError, Key, LogId, OpenRuns, Query, Rows, Write};
 
 /// An owner whose write sets in a batch were not committed, and the reason.
@@ -102,9 +102,31 @@ pub trait Backend: Send {
         Some(Duration::ZERO)
     }
 
+    /// How large its batches should be.
+    fn batching(&self) -> Batching {
+        Batching::default()
+    }
+
     /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.
     fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
         None
+    }
+}
+
+/// The sizes of an engine's batches.
+#[derive(Clone, Copy, Debug)]
+pub struct Batching {
+    /// Sets with which a batch is large enough. The cost of the commit itself is then a small part.
+    pub enough: usize,
+    /// The most sets in a batch.
+    pub sets_max: usize,
+    /// The longest interval between batches while commits queue up.
+    pub interval_max: Duration,
+}
+
+impl Default for Batching {
+    fn default() -> Self {
+        Self { enough: 32, sets_max: BATCH_SETS_MAX, interval_max: Duration::from_millis(15) }
     }
 }
 

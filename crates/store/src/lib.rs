@@ -70,7 +70,7 @@ mod sweeper;
 mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, refuse_orphans};
+pub use backend::{Backend, Batching, Failure, Fault, Reader, Refusal, Sweeper, refuse_orphans};
 pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;

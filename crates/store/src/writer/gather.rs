@@ -4,11 +4,10 @@
 //! - while the database keeps up, so that a message leaves at once. With a fixed interval: while there are few writes;
 //! - while the waiting brings no further sets. Then the writers wait for their own results, as an import does.
 
+use crate::backend::Batching;
 use std::time::{Duration, Instant};
 use stentor_engine::Backoff;
 
-/// Sets with which a batch is large enough. The cost of the commit itself is then a small part.
-const ENOUGH: usize = 32;
 /// The number of intervals over which sets are counted.
 const WINDOW_INTERVALS: u32 = 16;
 /// The sets in such a window from which traffic is steady: three for four intervals. At that rate, the waiting
@@ -16,8 +15,8 @@ const WINDOW_INTERVALS: u32 = 16;
 const STEADY_SETS: usize = 12;
 /// Without a fixed interval: the sets that arrive during one commit, from which commits queue up. A message has two.
 const BUSY_SETS: u32 = 2;
-/// The interval is then so many times as long as a commit, and at most this time.
-const BUSY_INTERVAL: (u32, Duration) = (2, Duration::from_millis(15));
+/// The interval is then so many times as long as a commit.
+const BUSY_INTERVAL: u32 = 2;
 /// Waits in a row whose second half brought no set, after which the waiting is suspended. Near the least
 /// steady traffic, most waits are such.
 const FRUITLESS_MAX: u32 = 16;
@@ -28,6 +27,7 @@ const SUSPENSIONS: Backoff = Backoff::from_millis(1_000, 16_000);
 #[derive(Debug)]
 pub(super) struct Gathering {
     fixed: Option<Duration>,
+    batching: Batching,
     /// The beginning of the current window, its sets, and those of the window before.
     window: (Instant, usize, usize),
     /// Since when the next batch has waited.
@@ -39,19 +39,19 @@ pub(super) struct Gathering {
 
 impl Gathering {
     /// A fixed interval of zero turns the waiting off.
-    pub(super) fn new(fixed: Option<Duration>, now: Instant) -> Self {
+    pub(super) fn new(fixed: Option<Duration>, batching: Batching, now: Instant) -> Self {
         let (window, suspensions) = ((now, 0, 0), 0);
-        Self { fixed, window, since: None, fruitless: 0, suspended_until: now, suspensions }
+        Self { fixed, batching, window, since: None, fruitless: 0, suspended_until: now, suspensions }
     }
 
     fn window_length(&self) -> Duration {
-        self.fixed.unwrap_or(BUSY_INTERVAL.1) * WINDOW_INTERVALS
+        self.fixed.unwrap_or(self.batching.interval_max) * WINDOW_INTERVALS
     }
 
     /// The interval between batches, if the traffic calls for one.
     fn interval(&self, commit: Duration) -> Option<Duration> {
         let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length() * BUSY_SETS;
-        let by_load = is_busy.then(|| (commit * BUSY_INTERVAL.0).min(BUSY_INTERVAL.1));
+        let by_load = is_busy.then(|| (commit * BUSY_INTERVAL).min(self.batching.interval_max));
         self.fixed.or(by_load).filter(|_| self.window.2 >= STEADY_SETS)
     }
 
@@ -72,7 +72,7 @@ impl Gathering {
             return None;
         }
         self.since.get_or_insert(now);
-        Some((ENOUGH, at))
+        Some((self.batching.enough, at))
     }
 
     /// A batch begins. `joined` tells when the last set arrived during a wait.
@@ -109,7 +109,7 @@ mod tests {
     ) -> (usize, usize, usize) {
         let start = Instant::now();
         let mut coming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
-        let mut gathering = Gathering::new(interval, start);
+        let mut gathering = Gathering::new(interval, Batching::default(), start);
         let (mut now, mut last, mut counts) = (start, start, (0, 0, 0));
         while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TRIAL) {
             now = now.max(*first);

@@ -20,7 +20,6 @@ use lane::{Lane, Pool};
 use std::sync::{Mutex, PoisonError};
 use std::thread::Builder;
 use std::time::{Duration, Instant};
-use stentor_engine::limits::BATCH_SETS_MAX;
 use stentor_engine::{Batch, Lanes, Settled, WriteSet};
 
 /// A batch is slow when it has taken so many times as long as usual. Then another lane takes the sets that wait. If all
@@ -37,14 +36,15 @@ type Sets = Queue<(u16, WriteSet)>;
 /// Runs until the queue is closed and empty, and every set has its result.
 pub(crate) fn run(backend: Box<dyn Backend>, sets: &Sets, erasures: &Queue<()>, arbiters: &Arbiters) {
     let (now, further) = (Instant::now(), backend.further_lanes());
-    let count = further.len() + 1;
+    let (count, batching) = (further.len() + 1, backend.batching());
     let writer = Mutex::new(Writer {
         sets,
         arbiters,
-        lanes: Lanes::new(count),
-        gathering: Gathering::new(backend.gather_time(), now),
+        lanes: Lanes::new(count).with_sets_max(batching.sets_max),
+        gathering: Gathering::new(backend.gather_time(), batching, now),
         pool: Pool::new(backend, further, now),
-        waiting_max: BATCH_SETS_MAX * count,
+        sets_max: batching.sets_max,
+        waiting_max: batching.sets_max * count,
         committing: 0,
         began: now,
         usual: Duration::ZERO,
@@ -97,6 +97,8 @@ struct Writer<'a> {
     lanes: Lanes<u16>,
     gathering: Gathering,
     pool: Pool,
+    /// The sets of a full batch.
+    sets_max: usize,
     /// Sets that may wait in `lanes`: enough for a batch in each. All further sets stay in the queue, which is bounded.
     waiting_max: usize,
     /// The number of batches that are under way.
@@ -156,7 +158,7 @@ impl Writer<'_> {
     fn due(&mut self, ready: usize, now: Instant) -> Option<(usize, Instant)> {
         if self.committing > 0 {
             let least = if self.pool.has_free() { SLOW_AFTER.0 } else { CONNECT_AFTER };
-            Some((BATCH_SETS_MAX, self.began + (self.usual * SLOW_FACTOR).clamp(least, SLOW_AFTER.1)))
+            Some((self.sets_max, self.began + (self.usual * SLOW_FACTOR).clamp(least, SLOW_AFTER.1)))
         } else if ready > 0 && self.is_open {
             self.gathering.due(self.began, self.usual, now)
         } else {
