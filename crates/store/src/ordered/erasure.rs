@@ -106,6 +106,6 @@ impl<T: Table> Sweeper for Ordered<T> {
     fn sweep(&mut self) -> Result<Option<usize>, Fault> {
         let _turn = self.take_turn();
         let Some((changes, entries)) = self.table.read(|view| next_portion(view))? else { return Ok(None) };
-        self.apply(changes).map(|()| Some(entries))
+        self.apply(&[changes]).map(|()| Some(entries))
     }
 }

@@ -151,7 +151,7 @@ impl Opened {
         self.rows.rotate_memtable().map(drop)
     }
 
-    fn commit(&self, changes: &Changes) -> fjall::Result<()> {
+    fn commit(&self, changes: &[Changes]) -> fjall::Result<()> {
         self.seal_if_full()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
         // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
@@ -160,7 +160,7 @@ impl Opened {
             end += part.len();
             all.slice(end - part.len()..end)
         };
-        for (key, value) in changes {
+        for (key, value) in changes.iter().flatten() {
             match value {
                 Some(value) => batch.insert(&self.rows, next(key), next(value)),
                 None => batch.remove(&self.rows, next(key)),
@@ -197,20 +197,21 @@ impl Table for Fjall {
         Ok(quarantine::losses(&self.0.directory.files())?)
     }
 
-    fn apply(&self, changes: Changes) -> Result<(), Fault> {
-        let committed = self.opened().as_ref()?.commit(&changes);
+    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
+        let committed = self.opened().as_ref()?.commit(changes);
         // The worker has ended. If damage was not the cause, the second attempt fails too.
         if let Err(fjall::Error::Poisoned) = committed {
             self.repair_tables()?;
-            return Ok(self.opened().as_ref()?.commit(&changes)?);
+            return Ok(self.opened().as_ref()?.commit(changes)?);
         }
         Ok(committed?)
     }
 }
 
 /// All keys and values, one behind the other.
-fn joined(changes: &Changes) -> ByteView {
-    let parts = || changes.iter().flat_map(|(key, value)| [&key[..], value.as_deref().unwrap_or_default()]);
+fn joined(changes: &[Changes]) -> ByteView {
+    let parts =
+        || changes.iter().flatten().flat_map(|(key, value)| [&key[..], value.as_deref().unwrap_or_default()]);
     let mut all = ByteView::builder(parts().map(<[u8]>::len).sum());
     parts().fold(&mut all[..], |rest, part| {
         let (place, rest) = rest.split_at_mut(part.len());

@@ -1,14 +1,17 @@
-//! The writer's copies of the two rows that each message reads: its owner's tail and facts. Searching the table for them
-//! costs a third as much as writing the message.
+//! The writer's copies of the rows that each message reads: its owner's tail and facts, and a few small records, whose
+//! versions it needs. Searching the table for a row costs as much as writing one.
 
 use super::layout::{Keys, Place};
-use super::{Changes, Order, Span, View, Visit};
+use super::{Changes, Order, Span, View, Visit, read};
 use crate::backend::Fault;
 use std::collections::HashMap;
 use stentor_engine::Key;
 
-/// The most owners with copies, at about 300 bytes each. When there are more, all copies are dropped.
+/// The most owners with copies, at 300 to 1,500 bytes each. When there are more, all copies are dropped.
 const OWNERS_MAX: usize = 32_768;
+/// The records of one owner that have copies, and the bytes of each with its key.
+const RECORDS_MAX: usize = 4;
+const RECORD_BYTES_MAX: usize = 256;
 
 /// The heads of owners that have appended to their logs. Only the writer changes these rows, and it stops for good after a
 /// failed commit. So a head may follow changes before they are applied.
@@ -39,20 +42,45 @@ impl Heads {
             let key = keys.row(place);
             view.get(&key).map(|value| (key, value))
         });
-        self.0.insert(owner.clone(), Head([tail?, facts?]));
+        let fixed = [tail?, facts?];
+        let is_new = fixed.iter().all(|(_, value)| value.is_none()) && read::has_no_rows(view, &keys)?;
+        self.0.insert(owner.clone(), Head { fixed, records: Vec::new(), keys, is_new });
         Ok(())
     }
 }
 
-/// The keys of one owner's two rows, each with its value if the row exists.
-pub(super) struct Head([(Vec<u8>, Option<Vec<u8>>); 2]);
+/// A key, with its value if the row exists.
+type Copied = (Vec<u8>, Option<Vec<u8>>);
+
+/// The copies of one owner's rows.
+pub(super) struct Head {
+    /// The tail and the facts.
+    fixed: [Copied; 2],
+    /// Records that were written lately.
+    records: Vec<Copied>,
+    keys: Keys,
+    /// True if the owner has no row at all, as in an import.
+    is_new: bool,
+}
 
 impl Head {
     /// Updates the copies from their owner's changes.
     pub(super) fn follow(&mut self, changes: &Changes) {
-        for (key, value) in &mut self.0 {
+        self.is_new = false;
+        let is_small = |key: &[u8], value: &Option<Vec<u8>>| {
+            key.len() + value.as_ref().map_or(0, Vec::len) <= RECORD_BYTES_MAX
+        };
+        self.records.retain(|(key, _)| changes.get(key).is_none_or(|value| is_small(key, value)));
+        for (key, value) in self.fixed.iter_mut().chain(&mut self.records) {
             if let Some(changed) = changes.get(key) {
                 value.clone_from(changed);
+            }
+        }
+        let records = changes.iter().filter(|(key, value)| self.keys.is_record(key) && is_small(key, value));
+        for (key, value) in records.take(RECORDS_MAX) {
+            if self.records.iter().all(|(known, _)| known != key) {
+                self.records.truncate(RECORDS_MAX - 1);
+                self.records.insert(0, (key.clone(), value.clone()));
             }
         }
     }
@@ -63,8 +91,12 @@ pub(super) struct WithHead<'a, V>(pub(super) &'a V, pub(super) Option<&'a Head>)
 
 impl<V: View> View for WithHead<'_, V> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        let copy = self.1.and_then(|Head(rows)| rows.iter().find(|(known, _)| known == key));
-        copy.map_or_else(|| self.0.get(key), |(_, value)| Ok(value.clone()))
+        let Some(head) = self.1 else { return self.0.get(key) };
+        match head.fixed.iter().chain(&head.records).find(|(known, _)| known == key) {
+            Some((_, value)) => Ok(value.clone()),
+            None if head.is_new && key.starts_with(head.keys.all()) => Ok(None),
+            None => self.0.get(key),
+        }
     }
 
     fn scan(&self, span: Span<'_>, order: Order, visit: &mut Visit<'_>) -> Result<(), Fault> {

@@ -24,7 +24,7 @@ use crate::backend::Fault;
 use crate::marks::Mark;
 use crate::marks::facts::Facts;
 use crate::row::Owner;
-use bytes::{BufMut, Bytes};
+use bytes::BufMut;
 use stentor_engine::{Key, LogId};
 
 /// The first byte of each value: the version of its format.
@@ -82,6 +82,11 @@ impl Keys {
     /// The first key after all rows of this owner.
     pub(crate) fn end(&self) -> Vec<u8> {
         after_prefix(self.prefix.clone())
+    }
+
+    /// True for the key of one of this owner's records.
+    pub(crate) fn is_record(&self, key: &[u8]) -> bool {
+        key.strip_prefix(self.all()).is_some_and(|rest| rest.starts_with(b"r"))
     }
 
     /// The key of a row.
@@ -171,9 +176,7 @@ fn number(bytes: &[u8]) -> Result<LogId, Fault> {
 
 /// The value of a row that contains a log id.
 pub(crate) fn id_value(LogId(id): LogId) -> Vec<u8> {
-    let mut row = vec![FORMAT];
-    row.put_u64(id);
-    row
+    [&[FORMAT][..], &id.to_be_bytes()].concat()
 }
 
 /// Reads [`id_value`].
@@ -191,10 +194,10 @@ pub(crate) fn record_value(version: u64, value: &[u8]) -> Vec<u8> {
 }
 
 /// Reads [`record_value`]: the version and the value.
-pub(crate) fn read_record(row: &[u8]) -> Result<(u64, Bytes), Fault> {
+pub(crate) fn read_record(row: &[u8]) -> Result<(u64, &[u8]), Fault> {
     let (version, value) =
         unframed(row)?.split_first_chunk::<8>().ok_or(Fault::Corrupt("a record without a version"))?;
-    Ok((u64::from_be_bytes(*version), Bytes::copy_from_slice(value)))
+    Ok((u64::from_be_bytes(*version), value))
 }
 
 /// The value of the row that finds an entry by its contact.

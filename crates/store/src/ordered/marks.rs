@@ -110,7 +110,7 @@ impl<V: View> Source for Pending<'_, V> {
             None => self.view.get(&key)?,
         };
         // A damaged record is reported to the entity that reads it.
-        Ok(row.and_then(|row| layout::read_record(&row).ok()).map(|(_, value)| value.into()))
+        Ok(row.and_then(|row| Some(layout::read_record(&row).ok()?.1.into())))
     }
 
     fn first_entry(&self, from: LogId) -> Result<Option<LogId>, Fault> {

@@ -35,7 +35,7 @@ pub(super) fn run(table: &impl Table) -> Result<(), Fault> {
         }
         drop(view);
         changes.insert(layout::MIGRATED.into(), Some(layout::migrated_value(done, &next)));
-        table.apply(changes)?;
+        table.apply(&[changes])?;
         if done > 0 {
             progress.reached(done, None);
         }

@@ -67,8 +67,8 @@ pub(crate) trait Table: Clone + Send + 'static {
         Ok(Vec::new())
     }
 
-    /// Applies all changes or none. They are on disk when this returns.
-    fn apply(&self, changes: Changes) -> Result<(), Fault>;
+    /// Applies all changes or none. They are on disk when this returns. No two parts change the same row.
+    fn apply(&self, changes: &[Changes]) -> Result<(), Fault>;
 }
 
 /// One state of a table.
@@ -119,7 +119,7 @@ impl<T: Table> Ordered<T> {
     }
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
-    fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Changes, Vec<Refusal>) {
+    fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Vec<Changes>, Vec<Refusal>) {
         let (mut staged, mut refused) = (Vec::new(), Vec::new());
         for (owner, sets) in by_owner(batch) {
             match self.table.read(|view| stage_owner(view, heads, owner, &sets)) {
@@ -131,14 +131,14 @@ impl<T: Table> Ordered<T> {
         for (orphan, _) in staged.extract_if(.., |(owner, _)| is_refused(&refused, owner)) {
             heads.forget(orphan);
         }
-        (staged.into_iter().flat_map(|(_, own)| own).collect(), refused)
+        (staged.into_iter().map(|(_, own)| own).collect(), refused)
     }
 
-    fn apply(&self, changes: Changes) -> Result<(), Fault> {
+    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
         if let Some(failure) = self.failure.get() {
             return Err(Fault::Engine(failure.clone()));
         }
-        if changes.is_empty() {
+        if changes.iter().all(Changes::is_empty) {
             return Ok(());
         }
         self.table.apply(changes).inspect_err(|fault| {
@@ -176,7 +176,7 @@ impl<T: Table> Backend for Ordered<T> {
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
         let mut heads = self.take_turn();
         let (changes, refused) = self.stage(batch, &mut heads);
-        match self.apply(changes) {
+        match self.apply(&changes) {
             Ok(()) => refused,
             Err(fault) => {
                 let owners: HashSet<&Key> = batch.sets.iter().map(|set| &set.owner).collect();
@@ -227,7 +227,7 @@ impl<T: Table> Backend for Ordered<T> {
         let view = self.table.view();
         changed.iter().try_for_each(|(owner, changed)| marks::update(&view, owner, changed, &mut changes))?;
         drop(view);
-        self.apply(changes)
+        self.apply(&[changes])
     }
 }
 
@@ -239,6 +239,13 @@ impl<T: Table> Reader for Ordered<T> {
         }
         let (keys, failed) = (Keys::from(owner), |fault: Fault| Rows::Failed(fault.to_string()));
         self.table.read(|view| {
+            // An entity is loaded by a dozen queries, also if nothing is stored at its address.
+            if queries.len() > 4 && read::has_no_rows(view, &keys).unwrap_or(false) {
+                return queries
+                    .iter()
+                    .map(|it| read::query(&read::Empty, &keys, it).unwrap_or_else(failed))
+                    .collect();
+            }
             queries.iter().map(|it| read::query(view, &keys, it).unwrap_or_else(failed)).collect()
         })
     }

@@ -1,12 +1,37 @@
 //! Answers questions and reads exports from one state of a table.
 
 use super::layout::{self, Keys, Place};
-use super::{Order, Span, View, erasure};
+use super::{Order, Span, View, Visit, erasure};
 use crate::backend::{Fault, open_runs};
 use crate::row::{OwnedRow, Owner, Row};
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
 use stentor_engine::{Collection, LOG, LogId, LogRow, OPEN, Query, Record, Rows};
+
+/// A table without rows.
+pub(super) struct Empty;
+
+impl View for Empty {
+    fn get(&self, _: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        Ok(None)
+    }
+
+    fn scan(&self, _: Span<'_>, _: Order, _: &mut Visit<'_>) -> Result<(), Fault> {
+        Ok(())
+    }
+}
+
+/// True if nothing of an owner is stored. For an account or a log, that takes only the look at its facts.
+pub(super) fn has_no_rows(view: &impl View, keys: &Keys) -> Result<bool, Fault> {
+    let mut has_none = view.get(&keys.row(Place::Facts))?.is_none();
+    if has_none {
+        view.scan((Bound::Included(keys.all()), Bound::Excluded(&keys.end())), Order::Up, &mut |_, _| {
+            has_none = false;
+            Ok(ControlFlow::Break(()))
+        })?;
+    }
+    Ok(has_none)
+}
 
 /// The answer to one question.
 pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows, Fault> {
@@ -50,9 +75,9 @@ pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows
         }
         Query::LogOpen { limit } => {
             let row = view.get(&keys.row(Place::Record(LOG.0, OPEN)))?;
-            let record = row.map(|row| layout::read_record(&row)).transpose()?;
+            let record = row.as_deref().map(layout::read_record).transpose()?;
             let (mut found, floor) = (Vec::new(), floor()?);
-            for (first, last) in open_runs(record.as_ref().map(|(_, value)| &**value))? {
+            for (first, last) in open_runs(record.map(|(_, value)| value))? {
                 let (first, last) =
                     (keys.row(Place::Log(LogId(first).max(floor))), keys.row(Place::Log(LogId(last))));
                 let left = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
@@ -101,8 +126,12 @@ fn id(view: &impl View, key: &[u8]) -> Result<Option<LogId>, Fault> {
 
 fn record(view: &impl View, keys: &Keys, collection: Collection, key: &str) -> Result<Option<Record>, Fault> {
     let row = view.get(&keys.row(Place::Record(collection.0, key)))?;
-    let stored = row.map(|row| layout::read_record(&row)).transpose()?;
-    Ok(stored.map(|(version, value)| Record { key: key.into(), version, value }))
+    let stored = row.as_deref().map(layout::read_record).transpose()?;
+    Ok(stored.map(|(version, value)| Record {
+        key: key.into(),
+        version,
+        value: Bytes::copy_from_slice(value),
+    }))
 }
 
 fn records(
@@ -127,7 +156,7 @@ fn records(
             return Err(Fault::Corrupt("a row that is no record among records"));
         };
         let (version, value) = layout::read_record(row)?;
-        found.push(Record { key: name.into(), version, value });
+        found.push(Record { key: name.into(), version, value: Bytes::copy_from_slice(value) });
         Ok(())
     })?;
     Ok(found)
@@ -190,7 +219,12 @@ pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> 
         let row = match place {
             Place::Record(collection, key) => {
                 let (version, value) = layout::read_record(value)?;
-                Row::Record { collection: collection.into(), key: key.into(), version, value }
+                Row::Record {
+                    collection: collection.into(),
+                    key: key.into(),
+                    version,
+                    value: Bytes::copy_from_slice(value),
+                }
             }
             Place::Log(id) => {
                 let floor = match &last {

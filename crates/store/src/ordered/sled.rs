@@ -106,13 +106,13 @@ impl Table for Sled {
         SledView { database: &self.database, _guard: guard }
     }
 
-    fn apply(&self, changes: Changes) -> Result<(), Fault> {
+    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
         let mut durable_blobs = self.gate.write().unwrap_or_else(PoisonError::into_inner);
         let mut batch = Batch::default();
-        for (key, value) in changes {
+        for (key, value) in changes.iter().flatten() {
             match value {
-                Some(value) => batch.insert(key, value),
-                None => batch.remove(key),
+                Some(value) => batch.insert(&**key, &**value),
+                None => batch.remove(&**key),
             }
         }
         // sled splits or merges a page when it is next visited, and that writes new pages. The second, equal batch
@@ -174,7 +174,7 @@ mod tests {
         let table = Sled::open(Directory::open(folder.path(), "sled").unwrap(), 1 << 20).unwrap();
         let additions = (0..40).map(|key| (key, Some(vec![key; 20_000])));
         for (key, value) in additions.chain((0..40).rev().map(|key| (key, None))) {
-            table.apply(Changes::from([(vec![key], value)])).unwrap();
+            table.apply(&[Changes::from([(vec![key], value)])]).unwrap();
             table.view().get(&[key]).unwrap();
             let synced = table.gate.read().unwrap();
             assert!(
@@ -190,10 +190,10 @@ mod tests {
         let open = |folder: &Path| Sled::open(Directory::open(folder, "sled").unwrap(), 1 << 20).unwrap();
         let [folder, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let table = open(folder.path());
-        table.apply(Changes::from([(vec![0], Some(vec![0]))])).unwrap();
+        table.apply(&[Changes::from([(vec![0], Some(vec![0]))])]).unwrap();
         std::os::unix::fs::symlink("circle", table.blobs.join("circle")).unwrap();
         let changes = [(vec![1], Some(vec![1])), (vec![2], Some(vec![2; 200_000])), (vec![3], None)];
-        assert!(table.apply(Changes::from(changes)).is_err());
+        assert!(table.apply(&[Changes::from(changes)]).is_err());
 
         fs::create_dir(copy.path().join("rows")).unwrap();
         for file in ["store.json", "rows/conf", "rows/db"] {

@@ -13,6 +13,8 @@ pub(super) struct Staged<'a, V> {
     owner: &'a Key,
     keys: Keys,
     changes: Changes,
+    /// The last appended id. Its row is written once, at the end.
+    tail: Option<LogId>,
 }
 
 /// A write set is refused as a whole, so the error need not name the write.
@@ -24,10 +26,13 @@ impl From<Fault> for CommitError {
 
 impl<'a, V: View> Staged<'a, V> {
     pub(super) fn new(view: &'a V, owner: &'a Key) -> Self {
-        Self { view, owner, keys: Keys::from(owner), changes: Changes::new() }
+        Self { view, owner, keys: Keys::from(owner), changes: Changes::new(), tail: None }
     }
 
-    pub(super) fn into_changes(self) -> Changes {
+    pub(super) fn into_changes(mut self) -> Changes {
+        if let Some(tail) = self.tail {
+            self.put(Place::Tail, layout::id_value(tail));
+        }
         self.changes
     }
 
@@ -39,9 +44,9 @@ impl<'a, V: View> Staged<'a, V> {
         check(self.owner, write)?;
         match write {
             Write::Put { collection, key, value, expect } => {
-                let place = Place::Record(collection.0, key);
-                let stored = self.get(place)?.map(|row| layout::read_record(&row)).transpose()?;
-                let version = stored.map_or(0, |(version, _)| version);
+                let key = self.keys.row(Place::Record(collection.0, key));
+                let stored = self.get(&key)?;
+                let version = stored.as_deref().map(layout::read_record).transpose()?.map_or(0, |it| it.0);
                 let is_expected = match expect {
                     Expect::Any => true,
                     Expect::Absent => version == 0,
@@ -50,7 +55,7 @@ impl<'a, V: View> Staged<'a, V> {
                 if !is_expected {
                     return Err(CommitError::Conflict);
                 }
-                self.put(place, layout::record_value(version.saturating_add(1), value));
+                self.changes.insert(key, Some(layout::record_value(version.saturating_add(1), value)));
             }
             Write::Delete { collection, key } => self.remove(Place::Record(collection.0, key)),
             Write::Append(append) => self.append(append)?,
@@ -62,7 +67,9 @@ impl<'a, V: View> Staged<'a, V> {
     }
 
     fn append(&mut self, append: &Append) -> Result<(), CommitError> {
-        let tail = self.id(Place::Tail)?.unwrap_or_default();
+        let stored =
+            || self.get(&self.keys.row(Place::Tail))?.map_or(Ok(LogId(0)), |row| layout::read_id(&row));
+        let tail = self.tail.map_or_else(stored, Ok)?;
         if append.id <= tail {
             return Err(CommitError::Conflict);
         }
@@ -75,12 +82,12 @@ impl<'a, V: View> Staged<'a, V> {
         if let Some(contact) = contact {
             self.put(Place::Contact(contact, *id), layout::contact_value());
         }
-        self.put(Place::Tail, layout::id_value(append.id));
+        self.tail = Some(*id);
         Ok(())
     }
 
     fn amend(&mut self, id: LogId, value: Option<&[u8]>) -> Result<(), Fault> {
-        let Some(stored) = self.get(Place::Log(id))? else { return Ok(()) };
+        let Some(stored) = self.get(&self.keys.row(Place::Log(id)))? else { return Ok(()) };
         let (contact, _) = layout::read_entry(&stored)?;
         match value {
             None => {
@@ -107,6 +114,7 @@ impl<'a, V: View> Staged<'a, V> {
     fn erase(&mut self) -> Result<(), Fault> {
         // An amended entry must stay stored like the other old ones, or the sweeper would miss its row by contact.
         self.changes.clear();
+        self.tail = None;
         let (changes, mut room) = (&mut self.changes, 0..ERASED_AT_ONCE);
         let log = (LogId(0), LogId(u64::MAX));
         let below = erasure::delete_entries(self.view, &self.keys, log, changes, |_| room.next().is_some())?;
@@ -128,16 +136,8 @@ impl<'a, V: View> Staged<'a, V> {
         Ok(())
     }
 
-    fn get(&self, place: Place<'_>) -> Result<Option<Vec<u8>>, Fault> {
-        let key = self.keys.row(place);
-        match self.changes.get(&key) {
-            Some(staged) => Ok(staged.clone()),
-            None => self.view.get(&key),
-        }
-    }
-
-    fn id(&self, place: Place<'_>) -> Result<Option<LogId>, Fault> {
-        self.get(place)?.map(|row| layout::read_id(&row)).transpose()
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        self.changes.get(key).map_or_else(|| self.view.get(key), |staged| Ok(staged.clone()))
     }
 
     fn put(&mut self, place: Place<'_>, value: Vec<u8>) {

@@ -29,10 +29,10 @@ impl Table for Map {
     }
 
     /// Behaves like a failed fsync: the changes are visible nevertheless.
-    fn apply(&self, changes: Changes) -> Result<(), Fault> {
+    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
         *self.commits.lock().unwrap() += 1;
         let mut rows = self.rows.lock().unwrap();
-        for (key, value) in changes {
+        for (key, value) in changes.iter().flat_map(Changes::clone) {
             match value {
                 Some(value) => rows.insert(key, value),
                 None => rows.remove(&key),

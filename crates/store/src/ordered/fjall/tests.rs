@@ -19,7 +19,7 @@ fn full_memtable_is_sealed_without_the_worker() {
     let database = Database::builder(folder.path()).worker_threads_unchecked(0).open().unwrap();
     let opened = Opened::over(database, FormatLevel::NEWEST).unwrap();
     for key in 0..10 {
-        opened.commit(&Changes::from([(vec![key], Some(vec![key; 8 << 20]))])).unwrap();
+        opened.commit(&[Changes::from([(vec![key], Some(vec![key; 8 << 20]))])]).unwrap();
     }
     assert_eq!(opened.rows.sealed_memtable_count(), 1);
     assert!(opened.rows.tree.active_memtable().size() < MEMTABLE_BYTES_MAX);
@@ -148,7 +148,7 @@ fn commits_go_on_after_a_failed_merge() {
     let changes = || Changes::from(["a", "c"].map(|name| (tail(name), Some(layout::id_value(LogId(9))))));
     let files = folder.path().join("rows");
     while quarantine::losses(&files).unwrap().is_empty() {
-        store.table.apply(changes()).unwrap();
+        store.table.apply(&[changes()]).unwrap();
         let opened = store.table.opened();
         let Opened { database, rows, .. } = opened.as_ref().unwrap();
         rows.rotate_memtable().unwrap();

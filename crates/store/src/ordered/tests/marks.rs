@@ -1,7 +1,7 @@
 //! The cost of marks in rows, and their migration.
 
 use super::super::{Changes, Order, Ordered, Span, Table, View, Visit, layout};
-use super::{Map, batch};
+use super::{COLLECTION, Map, batch, user};
 use crate::backend::{Backend, Fault, Reader};
 use crate::limits::MIGRATED_OWNERS_MAX;
 use crate::marks::{Having, List};
@@ -9,7 +9,7 @@ use crate::row::{OwnedRow, Owner, Row};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use stentor_engine::{Batch, LogId, Slot};
+use stentor_engine::{Batch, Expect, LogId, Query, Rows, Slot, Write};
 
 /// A table that counts its searches and the rows that they visit, and the rows that are written.
 #[derive(Clone, Default)]
@@ -35,8 +35,8 @@ impl Table for Counted {
         self
     }
 
-    fn apply(&self, changes: Changes) -> Result<(), Fault> {
-        self.written.fetch_add(changes.len(), Relaxed);
+    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
+        self.written.fetch_add(changes.iter().map(Changes::len).sum(), Relaxed);
         self.map.apply(changes)
     }
 }
@@ -111,7 +111,27 @@ fn ordinary_message_writes_no_mark() {
     // It reads the record, the tail and the facts. It writes the record, the entry, its contact and the tail.
     assert_eq!(cost, (3, 4));
     let cost = table.count(|| assert_eq!(store.commit(&batch(&["u0@a.org"], 1 << 51)), []));
-    assert_eq!(cost, (1, 4), "the writer remembers the tail and the facts");
+    assert_eq!(cost, (0, 4), "the writer remembers all three");
+    let rows =
+        store.reader().query(&user("u0@a.org"), &[Query::Record { collection: COLLECTION, key: "r".into() }]);
+    assert!(matches!(&*rows, [Rows::Record(Some(record))] if record.version == 2), "{rows:?}");
+}
+
+#[test]
+fn records_of_a_new_owner_need_no_search() {
+    let read = |records: usize| {
+        let (table, mut batch) = (filled(1), batch(&["new@a.org"], 1));
+        let put = |key: usize| Write::Put {
+            collection: COLLECTION,
+            key: key.to_string().into(),
+            value: "".into(),
+            expect: Expect::Any,
+        };
+        batch.sets[0].writes.extend((0..records).map(put));
+        let mut store = Ordered::open(table.clone()).unwrap();
+        table.count(|| assert_eq!(store.commit(&batch), [])).0
+    };
+    assert_eq!(read(100), read(0));
 }
 
 #[test]
