@@ -11,6 +11,14 @@ pub const HELD_EVENTS_MAX: usize = 65_536;
 /// arbiter. Beyond the limit, the arbiter accepts no more events.
 pub const STALLED_MAX: usize = 65_536;
 
+/// Stanzas of broadcasts that are handed out at a time, for each thread of the cluster. A thread delivers them in about
+/// two milliseconds.
+pub const BROADCAST_PORTION: usize = 256;
+/// The same for all threads together. The sender's thread routes them in about as long.
+pub const BROADCAST_PORTION_MAX: usize = 16_384;
+/// Receivers of the broadcasts that wait at an arbiter: ten messages of the largest room.
+pub const BROADCAST_BACKLOG_MAX: usize = 1_000_000;
+
 /// Sessions of an arbiter that ended in the last [`GATHER_MS`]. If their user moves, the arbiter hands over their
 /// streams. Each takes about 1 kB, and the stanzas that its client has not acknowledged.
 pub const ENDED_MAX: usize = 10_000;

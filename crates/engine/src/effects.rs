@@ -1,7 +1,7 @@
 //! The effects of an event, as data.
 
 use crate::{Append, Collection, Event, Expect, PeerOrder, Query, Reply, SessionKey, ToSession, Write};
-use crate::{Ask, Key, LogId};
+use crate::{Ask, Broadcast, Key, LogId};
 use bytes::Bytes;
 use std::fmt;
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -11,6 +11,8 @@ use stentor_xmpp::{BareJid, Jid, Stanza};
 pub enum Sent {
     /// An event to another entity.
     Event(Key, Event),
+    /// A stanza to many entities, as [`Event::Relay`].
+    Broadcast(Box<Broadcast>),
     /// To a session.
     Session(SessionKey, ToSession),
     /// The answer to an ask.
@@ -131,6 +133,11 @@ impl Effects {
     /// Sends an event to another entity, or to this one.
     pub fn send(&mut self, to: Key, event: Event) {
         self.sent.push(Sent::Event(to, event));
+    }
+
+    /// Sends a stanza to many addresses.
+    pub fn broadcast(&mut self, broadcast: Broadcast) {
+        self.sent.push(Sent::Broadcast(Box::new(broadcast)));
     }
 
     /// Sends to a session.

@@ -9,6 +9,7 @@
 
 mod attachment;
 mod backoff;
+mod broadcast;
 mod effects;
 mod entity;
 mod event;
@@ -31,6 +32,7 @@ mod table;
 
 pub use attachment::{Asking, Attachment};
 pub use backoff::Backoff;
+pub use broadcast::Broadcast;
 pub use effects::{AbuseReason, AbuseReport, Effects, Flaw, Password, Sent, Unreadable};
 pub use entity::{Entity, Now, Retirement};
 pub use event::{

@@ -312,6 +312,9 @@ impl Lost {
             Sent::Event(_, Event::Relay(ref stanza)) if is_unavailable(stanza) => {
                 out.push(Output::Sent(sent))
             }
+            Sent::Broadcast(ref broadcast) if is_unavailable(broadcast.stanza()) => {
+                out.push(Output::Sent(sent))
+            }
             Sent::Session(session, ToSession::End(_)) => {
                 self.ended.insert(session);
                 out.push(Output::Sent(sent));
@@ -324,6 +327,7 @@ impl Lost {
             // Nobody else would close the connection.
             Sent::Peer(PeerOrder::Close(_)) => out.push(Output::Sent(sent)),
             Sent::Event(..)
+            | Sent::Broadcast(_)
             | Sent::Query(..)
             | Sent::Derive(..)
             | Sent::Call(_)

@@ -122,7 +122,7 @@ impl Handler<IsDone> for Router {
     type Result = bool;
 
     fn handle(&mut self, _: IsDone, _: &mut Self::Context) -> bool {
-        crate::backlog::is_empty()
+        crate::backlog::is_empty() && local::with(|local| local.state.is_broadcasting()) != Some(true)
     }
 }
 

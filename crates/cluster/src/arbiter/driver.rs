@@ -2,6 +2,7 @@
 
 use super::asks::{Asker, Asks};
 use super::{Arbiter, ArbiterState, Round, ToMember};
+use crate::limits::BROADCAST_PORTION;
 use crate::wire::Source;
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -17,6 +18,9 @@ use stentor_xmpp::{Jid, Stanza};
 pub trait Driver: Sized {
     /// A part of this process that waits for an answer.
     type Asker: Asker;
+
+    /// See [`BROADCAST_PORTION`]. The simulator's rooms are small, so its portions are too.
+    const BROADCAST_PORTION: usize = BROADCAST_PORTION;
 
     /// The arbiter's own data.
     fn state(&mut self) -> &mut ArbiterState;
@@ -143,6 +147,8 @@ pub enum Timer {
     Rest(Key, Epoch),
     /// The arbiter itself, which drops streams of sessions that ended long ago.
     Ended,
+    /// The arbiter itself, which hands out the next portion of its broadcasts.
+    Portion,
 }
 
 /// A message to an arbiter, from another arbiter of the same member or from the code that manages the member's part

@@ -5,6 +5,7 @@
 //! [`Driver`], and call the decisions by [`Driver::decide`]. The arbiter's data is in [`ArbiterState`].
 
 mod asks;
+mod broadcasts;
 mod driver;
 mod load;
 mod members;

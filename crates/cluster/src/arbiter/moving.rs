@@ -163,6 +163,7 @@ impl<D: Driver> Arbiter<'_, D> {
         while self.0.state().stalled.is_empty()
             && let Some(slot) = self.0.state().retiring.take_quiet()
         {
+            self.finish_broadcasts(slot);
             // Behind the messages of the slot's entities, because some of these pass through other arbiters.
             let arbiters = self.0.state().arbiters;
             let round = Round::new(usize::from(arbiters));

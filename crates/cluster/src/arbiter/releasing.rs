@@ -54,6 +54,13 @@ impl<D: Driver> Arbiter<'_, D> {
     }
 
     fn sent(&mut self, owner: &Key, epoch: Epoch, sent: Sent) {
+        match self.0.state().broadcasts.takes(owner, &sent) {
+            true => self.enqueue(owner, epoch, sent),
+            false => self.send_now(owner, epoch, sent),
+        }
+    }
+
+    pub(super) fn send_now(&mut self, owner: &Key, epoch: Epoch, sent: Sent) {
         let slot = owner.slot();
         if self.0.state().slots.is_stale(slot, epoch) {
             // The slot has moved, and this effect comes from the entity's old mailbox.
@@ -62,6 +69,7 @@ impl<D: Driver> Arbiter<'_, D> {
         self.0.leaves(owner, epoch, &sent);
         match sent {
             Sent::Event(key, event) => self.dispatch(Source::Entity(slot, epoch), key, event),
+            Sent::Broadcast(_) => self.enqueue(owner, epoch, sent),
             Sent::Session(session, message) => self.tell_session(owner, epoch, session, message),
             Sent::Reply(ask, reply) => self.answer(ask, reply),
             Sent::Query(token, queries) => self.0.ask_store(owner, epoch, queries, Some(token)),

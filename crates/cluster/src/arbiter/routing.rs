@@ -200,6 +200,7 @@ impl<D: Driver> Arbiter<'_, D> {
                 }
             }
             Timer::Rest(key, epoch) => self.0.post(&key, epoch, Mail::StopIfIdle),
+            Timer::Portion => self.next_portion(),
             Timer::Ended => {
                 let now = self.0.now();
                 let state = self.0.state();

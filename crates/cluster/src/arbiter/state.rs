@@ -1,5 +1,6 @@
 //! The data of an arbiter.
 
+use super::broadcasts::Broadcasts;
 use super::waiting::{Attaching, HandOvers, Retiring, Returned, Stalled};
 use crate::Slots;
 use crate::unattended::Unattended;
@@ -20,6 +21,7 @@ pub struct ArbiterState {
     /// True if the timer is set that removes the records of old sessions.
     pub(super) is_forgetting: bool,
     pub(super) stalled: Stalled,
+    pub(super) broadcasts: Broadcasts,
     /// Events that wait for a newer table, also those from other arbiters.
     pub(super) returned: Returned,
 }
@@ -38,6 +40,7 @@ impl ArbiterState {
             unattended: Unattended::default(),
             is_forgetting: false,
             stalled: Stalled::default(),
+            broadcasts: Broadcasts::default(),
             returned: Returned::default(),
         }
     }
@@ -45,6 +48,11 @@ impl ArbiterState {
     /// The number of this arbiter in its member.
     pub fn number(&self) -> u16 {
         self.number
+    }
+
+    /// True while a broadcast is being handed out.
+    pub fn is_broadcasting(&self) -> bool {
+        !self.broadcasts.is_empty()
     }
 
     /// This member.

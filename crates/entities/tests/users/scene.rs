@@ -394,6 +394,10 @@ impl Scene {
                 Some(delayed) if matches!(to, Key::Node(_)) => delayed.push((to, event)),
                 _ => self.events.push_back((to, event)),
             },
+            Sent::Broadcast(broadcast) => broadcast.for_each(|stanza| {
+                let to = stanza.to().and_then(|to| self.hosts.entity_of(to)).unwrap();
+                self.deliver(key, Sent::Event(to, Event::Relay(stanza)));
+            }),
             Sent::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);
                 let Some(client) = client else { return self.to_components.push(message) };

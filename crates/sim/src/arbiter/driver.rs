@@ -48,6 +48,8 @@ impl Turn<'_> {
 impl Driver for Turn<'_> {
     type Asker = Questioner;
 
+    const BROADCAST_PORTION: usize = 1;
+
     fn state(&mut self) -> &mut ArbiterState {
         &mut self.arbiter.state
     }

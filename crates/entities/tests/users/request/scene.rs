@@ -234,6 +234,7 @@ impl Scene {
                 let keys = (!password.0.starts_with('!')).then(|| "{}".into());
                 self.events.push_back((key.clone(), Event::Derived(token, keys.ok_or("unfit".into()))));
             }
+            Sent::Broadcast(_) => panic!("no room here is large"),
             Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
             Sent::Call(request) => panic!("no account here has a role: {request:?}"),
             Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) | Sent::LimitReached(_) => {}

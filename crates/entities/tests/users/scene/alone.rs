@@ -72,6 +72,7 @@ impl Scene {
                         shell.committed(ticket, &mut out);
                     }
                     Output::Sent(Sent::Event(_, Event::Relay(stanza))) => sent.push(stanza),
+                    Output::Sent(Sent::Broadcast(broadcast)) => sent.extend(broadcast),
                     Output::Sent(_) | Output::Timer(..) => {}
                 }
             }
