@@ -125,9 +125,8 @@ impl<'a> Collector<'a> {
                 Report::name(owner, &piece),
                 &format!("{kind}: it has more than {PIECE_BYTES_MAX} bytes"),
             );
-        } else if !self.spool.put(owner, (piece, json), placing)? {
-            self.leave_out(owner, &format!("{kind}: an earlier one has the same id"))?;
         }
+        self.spool.put(owner, (piece, json), placing)?;
         (self.progress)(self.spool.added());
         Ok(())
     }

@@ -73,7 +73,7 @@ impl<'a> Memory<'a> {
     pub(crate) fn skips(&self, owner: &Owner, fingerprint: u64, spool: &Spool) -> Result<bool> {
         self.meet(owner, spool)?;
         let (key, fingerprint) = (owner_key(owner), fingerprint.cast_signed());
-        let sql = "INSERT INTO pieces (owner, rank, hash, is_waiting) SELECT owner, ?, 0, 0 FROM known \
+        let sql = "INSERT INTO pieces (owner, rank, hash) SELECT owner, ?, 0 FROM known \
                    WHERE owner = ? AND fingerprint = ?";
         if spool.database.prepare_cached(sql)?.execute(params![rank::UNCHANGED, key, fingerprint])? == 1 {
             spool.added.set(spool.added.get() + 1);
@@ -88,7 +88,7 @@ impl<'a> Memory<'a> {
 impl Spool {
     /// Gives a row to each owner that came from these sources, and is no longer in them.
     pub(crate) fn note_absent(&self) -> Result {
-        let sql = "INSERT INTO pieces (owner, rank, hash, is_waiting) SELECT owner, ?, 0, 0 FROM known \
+        let sql = "INSERT INTO pieces (owner, rank, hash) SELECT owner, ?, 0 FROM known \
                    WHERE origin = ? AND NOT EXISTS (SELECT 1 FROM pieces WHERE owner = known.owner)";
         self.database.execute(sql, params![rank::ABSENT, self.origin.cast_signed()])?;
         Ok(())

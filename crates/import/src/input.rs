@@ -89,6 +89,17 @@ impl<R: Read> Input<R> {
         rest.get(..length).unwrap_or_default()
     }
 
+    /// A short cut for a text in double quotes without an escape, if it stands between these bytes and is read already.
+    /// `after` begins with the quote. The next [`Input::take`] checks the limit.
+    #[inline]
+    pub(crate) fn take_between(&mut self, before: &[u8], after: &[u8]) -> Option<&[u8]> {
+        let rest = self.buffer.get(self.at..)?.strip_prefix(before)?;
+        let (text, rest) = rest.split_at_checked(memchr::memchr3(b'"', b'\\', b'\n', rest)?)?;
+        let length = rest.starts_with(after).then_some(before.len() + text.len() + after.len())?;
+        (self.at, self.bytes) = (self.at + length, self.bytes + length);
+        Some(text)
+    }
+
     /// Takes the next byte, which must be there.
     #[inline]
     pub(crate) fn take(&mut self) -> Parsed<u8> {
@@ -108,9 +119,18 @@ impl<R: Read> Input<R> {
     }
 
     /// Skips white space and comments, and returns the byte behind them.
+    #[inline]
     pub(crate) fn token(&mut self) -> Parsed<Option<u8>> {
+        match self.buffer.get(self.at) {
+            Some(byte) if *byte > b' ' && *byte != self.comment.0 => Ok(Some(*byte)),
+            _ => self.skip_to_token(),
+        }
+    }
+
+    fn skip_to_token(&mut self) -> Parsed<Option<u8>> {
         let (comment, length) = self.comment;
         loop {
+            self.take_run(|byte| byte == b'\t');
             match self.peek(0)? {
                 Some(b' ' | b'\t' | b'\n' | b'\r') => drop(self.take()?),
                 Some(byte) if byte == comment && self.peek(length - 1)? == Some(comment) => {
@@ -122,6 +142,7 @@ impl<R: Read> Input<R> {
     }
 
     /// Takes the next token if it is this byte.
+    #[inline]
     pub(crate) fn accept(&mut self, byte: u8) -> Parsed<bool> {
         let is_there = self.token()? == Some(byte);
         if is_there {
@@ -131,6 +152,7 @@ impl<R: Read> Input<R> {
     }
 
     /// Takes these bytes, which must come next.
+    #[inline]
     pub(crate) fn expect(&mut self, bytes: &[u8], reason: &'static str) -> Parsed<()> {
         self.token()?;
         for byte in bytes {

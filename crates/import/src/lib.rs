@@ -6,6 +6,7 @@
 //!
 //! A [`Plan`] takes the pieces of one owner out of the spool. A second run skips the messages that came [`Earlier`].
 
+mod archives;
 mod collector;
 mod earlier;
 mod ejabberd;
@@ -26,7 +27,7 @@ mod xml;
 
 pub use earlier::Earlier;
 pub use error::Error;
-pub use plan::Plan;
+pub use plan::{Plan, Written};
 pub use report::{Finding, Report};
 pub use source::{Options, Source, read};
 pub use spool::Spool;

@@ -17,6 +17,8 @@ pub(crate) const PIECE_BYTES_MAX: usize = 2 << 20;
 pub(crate) const PORTION_PIECES_MAX: usize = 250;
 /// Bytes at which a portion takes no further piece.
 pub(crate) const PORTION_BYTES: usize = 256 << 10;
+/// Bytes at which a row of the spool takes no further message.
+pub(crate) const RUN_BYTES: usize = 64 << 10;
 
 /// Members of a group that are each other's contacts. The cost grows with the square. The server has the same limit.
 pub(crate) const GROUP_CONTACTS_MAX: usize = 500;

@@ -1,6 +1,7 @@
 //! The Lua literals in which Prosody stores data. Nothing is run: a name other than a constant is an error.
 
 use crate::input::{Input, Parsed};
+use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::io::Read;
 
@@ -15,8 +16,8 @@ pub enum Value {
     Flag(bool),
     /// A number.
     Number(f64),
-    /// A string, which is bytes.
-    Text(Vec<u8>),
+    /// A string, which is bytes. Most are short, and need no allocation.
+    Text(SmallVec<[u8; 32]>),
     /// A table: the values by position, and the others with their keys.
     Table(Vec<Self>, Vec<(Self, Self)>),
 }
@@ -62,7 +63,7 @@ impl Value {
 
     /// The value with this name in a table, or `nil`.
     pub fn get(&self, name: &str) -> &Self {
-        let is_it = |key: &Self| matches!(key, Self::Text(key) if key == name.as_bytes());
+        let is_it = |key: &Self| matches!(key, Self::Text(key) if **key == *name.as_bytes());
         self.pairs().iter().find(|(key, _)| is_it(key)).map_or(&Self::Nil, |(_, value)| value)
     }
 
@@ -155,7 +156,11 @@ impl<R: Read> Reader<R> {
                 (Some(Value::Number(position)), value) if position == (list.len() + 1) as f64 => {
                     list.push(value)
                 }
-                (Some(key), value) => pairs.push((key, value)),
+                (Some(key), value) => {
+                    // An entry of an archive then needs no second allocation.
+                    pairs.reserve(if pairs.is_empty() { 6 } else { 1 });
+                    pairs.push((key, value));
+                }
             }
             if !self.0.accept(b';')? && !self.0.accept(b',')? && self.0.token()? != Some(b'}') {
                 return Err(self.0.damaged("a table lacks a separator"));
@@ -166,7 +171,10 @@ impl<R: Read> Reader<R> {
 
     /// A field of a table, with its key if it has one.
     fn field(&mut self, depth: usize) -> Parsed<(Option<Value>, Value)> {
-        if self.0.accept(b'[')? {
+        if let Some(key) = self.0.take_between(b"[\"", b"\"] = ").map(SmallVec::from_slice) {
+            self.0.count(depth)?;
+            return Ok((Some(Value::Text(key)), self.value(depth)?));
+        } else if self.0.accept(b'[')? {
             let key = self.value(depth)?;
             self.0.expect(b"]", "a key lacks its bracket")?;
             self.0.expect(b"=", "a key lacks its value")?;
@@ -177,13 +185,16 @@ impl<R: Read> Reader<R> {
         self.0.count(depth)?;
         let word = self.word()?;
         match self.0.accept(b'=')? {
-            true => Ok((Some(Value::Text(word.into_bytes())), self.value(depth)?)),
+            true => Ok((Some(Value::Text(word.into_bytes().into())), self.value(depth)?)),
             false => Ok((None, self.constant(&word)?)),
         }
     }
 
     fn string(&mut self) -> Parsed<Value> {
-        let (quote, mut bytes) = (self.0.take()?, Vec::new());
+        if let Some(text) = self.0.take_between(b"\"", b"\"") {
+            return Ok(Value::Text(SmallVec::from_slice(text)));
+        }
+        let (quote, mut bytes) = (self.0.take()?, SmallVec::new());
         loop {
             bytes.extend_from_slice(self.0.take_run(|byte| byte != quote && byte != b'\\'));
             match self.0.take()? {

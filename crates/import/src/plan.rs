@@ -1,15 +1,18 @@
 //! The pieces of one owner on their way out of the spool. Several plans can be under way, each on a thread of its own.
 
-use crate::error::Result;
+use crate::archives::{Head, Place, Texts};
+use crate::error::{Error, Result};
 use crate::limits::{OVERLAP, PASSWORD_ROUNDS, PORTION_BYTES, PORTION_PIECES_MAX};
-use crate::spool::{Spool, hash_of, kind_of, owner_key, piece_in, rank, rank_of};
-use rusqlite::{OptionalExtension, params};
+use crate::report::Report;
+use crate::spool::{Spool, hash_of, json_of, kind_of, owner_key, rank, rank_of};
+use rusqlite::OptionalExtension;
 use sha1::Sha1;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use stentor_transfer::{Contents, Credentials, Kind, Known, Owner, Piece, Portion};
+use stentor_transfer::{Contents, Credentials, Kind, Known, Message, Owner, Piece, Portion};
 
-/// The portions of an owner, and what a second run compares. It takes ten bytes of memory for each piece.
+/// The portions of an owner, and what a second run compares. It takes 25 bytes of memory for each piece, and
+/// 80 while it is made.
 #[derive(Debug)]
 pub struct Plan<'a> {
     spool: &'a Mutex<Spool>,
@@ -23,10 +26,12 @@ pub struct Plan<'a> {
     pub has_lost_archive: bool,
     /// A hash of all pieces, and of the revision that they renew.
     pub source: String,
-    /// The row and the kind of each piece, in order.
-    rows: Vec<i64>,
+    /// The archived and the waiting messages that are left out, because an earlier one has their id.
+    repeated: [usize; 2],
+    /// The place and the kind of each piece, in order.
+    rows: Vec<Place>,
     kinds: Vec<Kind>,
-    files: Vec<i64>,
+    files: Vec<Place>,
     /// The pieces that were taken. `None` behind the last portion.
     taken: Option<usize>,
     /// The time of the last message without an id, and how often each text has come at that time.
@@ -37,9 +42,57 @@ fn lock(spool: &Mutex<Spool>) -> MutexGuard<'_, Spool> {
     spool.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn json_in(spool: &Spool, row: i64) -> Result<String> {
-    let mut select = spool.database.prepare_cached("SELECT json FROM pieces WHERE rowid = ?")?;
-    Ok(select.query_row([row], |row| row.get(0))?)
+/// A portion as JSON, in which most messages are as the spool has them.
+#[derive(Debug)]
+pub struct Written {
+    /// The portion without its archived messages.
+    pub portion: Portion,
+    /// The number of those.
+    archived: u64,
+    /// The array of all its pieces.
+    pieces: String,
+}
+
+impl Written {
+    /// The number of all its pieces.
+    pub fn size(&self) -> u64 {
+        self.portion.pieces.len() as u64 + self.archived
+    }
+
+    /// The JSON of the whole portion.
+    pub fn to_json(&self) -> String {
+        let (source, contents) = (self.portion.source.clone(), self.portion.contents.clone());
+        let empty = Portion { source, contents, pieces: Vec::new(), renewal: None, ..self.portion };
+        // Only a hash and a number come before the pieces.
+        json_of(&empty).replacen("[]", &self.pieces, 1)
+    }
+
+    /// Counts the archived messages that [`Self::portion`] lacks.
+    pub fn count_archived(&self, owner: &Owner, report: &mut Report) {
+        if self.archived > 0 {
+            report.count(kind_of_message(owner, false), self.archived);
+        }
+    }
+
+    /// Puts the archived messages into [`Self::portion`].
+    ///
+    /// # Errors
+    /// The temporary file is damaged.
+    pub fn complete(&mut self) -> Result {
+        if std::mem::take(&mut self.archived) > 0 {
+            let pieces = serde_json::from_str(&self.pieces);
+            self.portion.pieces =
+                pieces.map_err(|_| Error::unreadable("the temporary file", "it is damaged"))?;
+        }
+        Ok(())
+    }
+}
+
+fn kind_of_message(owner: &Owner, is_waiting: bool) -> &'static str {
+    Report::kind(
+        owner,
+        &Piece::Message(Message { is_archived: !is_waiting, is_waiting, ..Message::default() }),
+    )
 }
 
 fn add(digests: &mut BTreeMap<Kind, u64>, kind: Kind, hash: u64) {
@@ -55,43 +108,46 @@ impl<'a> Plan<'a> {
     pub fn new(spool: &'a Mutex<Spool>, owner: &Owner, now: u64) -> Result<Self> {
         let locked = lock(spool);
         let (key, known) = (owner_key(owner), locked.known(owner)?);
+        let listed = locked.rows(owner, &(0..=u8::MAX))?;
+        let (messages, repeated) = locked.messages(owner)?;
+        let repeated =
+            [false, true].map(|waits| repeated.iter().filter(|it| it.place.waits == waits).count());
+        let archived_at = |head: &Head| (head.is_archived || !head.place.waits).then_some(head.at);
         // A time in the future is wrong, and must not hide the messages that come before it.
-        let sql = "SELECT coalesce(max(archived_at), 0) FROM pieces WHERE owner = ? AND rank = ? AND archived_at <= ?";
-        let values = params![key, rank::MESSAGES, now.cast_signed()];
-        let newest: i64 = locked.database.prepare_cached(sql)?.query_row(values, |row| row.get(0))?;
-        let since = u64::try_from(newest).unwrap_or(0).saturating_sub(OVERLAP);
+        let newest = messages.iter().filter_map(archived_at).filter(|at| *at <= now).max();
+        let since = newest.unwrap_or(0).saturating_sub(OVERLAP);
         let before = known.as_ref().map_or(0, |known| known.contents.since);
         let (since, mut has_lost_archive) = (since.max(before), before > 0);
 
-        let sql = "SELECT rowid, rank, hash, archived_at, is_waiting FROM pieces WHERE owner = ? \
-                   ORDER BY rank, node, part, position, tie, key";
         let (mut rows, mut kinds, mut files) = (Vec::new(), Vec::new(), Vec::new());
         let (mut digests, mut all, mut last, mut is_unchanged) = (BTreeMap::new(), 0_u64, None, false);
-        for row in locked.database.prepare_cached(sql)?.query_map([&key], |row| row.try_into())? {
-            let (row, rank, hash, archived_at, is_waiting): (i64, u8, i64, Option<i64>, bool) = row?;
-            let (kind, hash) = (kind_of(rank), hash.cast_unsigned());
+        for (rank, hash, place) in listed {
+            let kind = kind_of(rank);
             match rank {
-                rank::FILES => files.push(row),
-                rank::LAST => last = Some((json_in(&locked, row)?, hash)),
+                rank::FILES => files.push(place),
+                rank::LAST => last = Some((Texts::default().piece(&locked, place)?, hash)),
                 rank::MESSAGES => {
-                    all = all.wrapping_add(hash);
-                    has_lost_archive &=
-                        archived_at.is_none_or(|at| at.cast_unsigned() > before.saturating_add(OVERLAP));
-                    if archived_at.is_some_and(|at| at == 0 || at.cast_unsigned() >= since) {
-                        add(&mut digests, kind, hash);
+                    for head in &messages {
+                        all = all.wrapping_add(head.hash);
+                        has_lost_archive &=
+                            archived_at(head).is_none_or(|at| at > before.saturating_add(OVERLAP));
+                        if archived_at(head).is_some_and(|at| at == 0 || at >= since) {
+                            add(&mut digests, kind, head.hash);
+                        }
+                        if head.place.waits {
+                            add(&mut digests, kind, head.hash.rotate_left(1));
+                        }
                     }
-                    if is_waiting {
-                        add(&mut digests, kind, hash.rotate_left(1));
-                    }
+                    rows.extend(messages.iter().map(|head| head.place));
                 }
                 rank::ABSENT => {}
                 rank::UNCHANGED => is_unchanged = true,
                 _ => add(&mut digests, kind, hash),
             }
-            if rank < rank::FILES {
-                rows.push(row);
-                kinds.push(kind);
+            if rank < rank::FILES && rank != rank::MESSAGES {
+                rows.push(place);
             }
+            kinds.resize(rows.len(), kind);
         }
         let sql = "SELECT hash FROM fingerprints WHERE owner = ?";
         let fingerprint =
@@ -99,8 +155,8 @@ impl<'a> Plan<'a> {
         let (origin, fingerprint) = (locked.origin, fingerprint.map(i64::cast_unsigned));
         drop(locked);
         let mut credentials = None;
-        if let Some((json, hash)) = last {
-            if let Piece::Credentials(given) = piece_in(&json)? {
+        if let Some((piece, hash)) = last {
+            if let Piece::Credentials(given) = piece {
                 credentials = Some(given);
             }
             let password = credentials.as_ref().and_then(|it| it.password.as_deref());
@@ -120,6 +176,7 @@ impl<'a> Plan<'a> {
             credentials,
             has_lost_archive,
             source,
+            repeated,
             rows,
             kinds,
             files,
@@ -131,6 +188,15 @@ impl<'a> Plan<'a> {
     /// The number of pieces, with the files.
     pub fn size(&self) -> u64 {
         (self.rows.len() + self.files.len()) as u64
+    }
+
+    /// Names the messages that are left out.
+    pub fn report_repeated(&self, report: &mut Report) {
+        let owner = &self.contents.owner;
+        for (waits, count) in [false, true].into_iter().zip(self.repeated) {
+            let reason = || format!("{}: an earlier one has the same id", kind_of_message(owner, waits));
+            (0..count).for_each(|_| report.leave_out(owner, &reason()));
+        }
     }
 
     /// The kind of one of its pieces.
@@ -148,48 +214,46 @@ impl<'a> Plan<'a> {
     ///
     /// # Errors
     /// The temporary file has failed.
-    pub fn next_portion(&mut self) -> Result<Option<Portion>> {
+    pub fn next_portion(&mut self) -> Result<Option<Written>> {
         let Some(from) = self.taken else { return Ok(None) };
-        let (mut texts, mut bytes, spool) = (Vec::new(), 0, lock(self.spool));
-        for row in self.rows.iter().skip(from).take(PORTION_PIECES_MAX) {
-            if bytes >= PORTION_BYTES {
+        let portion = Portion { source: self.source.clone(), from: from as u64, ..Portion::default() };
+        let mut written = Written { portion, archived: 0, pieces: "[".to_owned() };
+        let (spool, mut texts) = (lock(self.spool), Texts::default());
+        for (number, place) in self.rows.iter().skip(from).take(PORTION_PIECES_MAX).enumerate() {
+            if written.pieces.len() >= PORTION_BYTES {
                 break;
             }
-            let json = json_in(&spool, *row)?;
-            bytes += json.len();
-            texts.push(json);
-        }
-        drop(spool);
-        self.taken = Some(from + texts.len()).filter(|taken| *taken < self.rows.len());
-        let pieces = texts.iter().map(|json| self.piece_with_id(json)).collect::<Result<_>>()?;
-        let (source, is_last) = (self.source.clone(), self.taken.is_none());
-        Ok(Some(Portion { source, from: from as u64, pieces, is_last, ..Portion::default() }))
-    }
-
-    /// A message without an id gets one from its time and text, by which a second run recognises it.
-    fn piece_with_id(&mut self, json: &str) -> Result<Piece> {
-        let mut piece = piece_in(json)?;
-        if let Piece::Message(message) = &mut piece
-            && message.id.is_none()
-        {
-            if self.twins.0 != message.at {
-                self.twins = (message.at, HashMap::new());
+            written.pieces.extend((number > 0).then_some(','));
+            if place.is_plain {
+                written.pieces.push_str(texts.at(&spool, *place)?);
+                written.archived += 1;
+                continue;
             }
-            let hash = hash_of(json);
-            let count = self.twins.1.entry(hash).or_default();
-            *count += 1;
-            message.id = Some(format!("{hash:x}-{count}"));
+            let mut piece = texts.piece(&spool, *place)?;
+            // A message without an id gets one from its time and text, by which a second run recognises it.
+            if let Piece::Message(message @ Message { id: None, .. }) = &mut piece {
+                if self.twins.0 != message.at {
+                    self.twins = (message.at, HashMap::new());
+                }
+                let hash = hash_of(texts.at(&spool, *place)?);
+                let count = self.twins.1.entry(hash).or_default();
+                *count += 1;
+                message.id = Some(format!("{hash:x}-{count}"));
+            }
+            written.pieces.push_str(&json_of(&piece));
+            written.portion.pieces.push(piece);
         }
-        Ok(piece)
+        written.pieces.push(']');
+        self.taken = Some(from + written.size() as usize).filter(|taken| *taken < self.rows.len());
+        written.portion.is_last = self.taken.is_none();
+        Ok(Some(written))
     }
 
     /// The slot and the path of each file.
     pub fn files(&self) -> impl Iterator<Item = Result<(String, String)>> {
-        self.files.iter().filter_map(|row| {
-            match json_in(&lock(self.spool), *row).and_then(|json| piece_in(&json)) {
-                Ok(Piece::File { slot, path }) => Some(Ok((slot, path))),
-                other => other.err().map(Err),
-            }
+        self.files.iter().filter_map(|place| match Texts::default().piece(&lock(self.spool), *place) {
+            Ok(Piece::File { slot, path }) => Some(Ok((slot, path))),
+            other => other.err().map(Err),
         })
     }
 }

@@ -1,10 +1,11 @@
 //! Pieces in a temporary SQLite database, which sorts them with little memory. Only this process can open its file,
 //! since that has no name.
 
+use crate::archives::{Place, Run, Texts};
 use crate::error::{Error, Result};
 use rusqlite::{Connection, OptionalExtension, params};
 use siphasher::sip::SipHasher13;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use stentor_transfer::{Kind, Owner, Piece};
 
@@ -24,8 +25,9 @@ pub(crate) mod rank {
 }
 
 const SCHEMA: &str = "
+    PRAGMA page_size = 16384;
     PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA temp_store = FILE; PRAGMA cache_size = -8192;
-    CREATE TABLE pieces (owner, rank, node, part, key, position, tie, is_derived, hash, archived_at, is_waiting, json,
+    CREATE TABLE pieces (owner, rank, node, part, key, position, tie, is_derived, hash, heads, json,
         UNIQUE (owner, rank, node, part, key));
     CREATE TABLE known (owner PRIMARY KEY, origin, since, fingerprint, json) WITHOUT ROWID;
     CREATE TABLE fingerprints (owner PRIMARY KEY, hash) WITHOUT ROWID;
@@ -38,6 +40,7 @@ const SCHEMA: &str = "
 pub struct Spool {
     pub(crate) database: Connection,
     pub(crate) added: Cell<i64>,
+    pub(crate) run: RefCell<Run>,
     /// See [`stentor_transfer::Contents::origin`].
     pub(crate) origin: u64,
 }
@@ -69,7 +72,7 @@ fn place<'a>(owner: &Owner, piece: &'a Piece) -> (u8, &'a str, u8, Option<String
         Piece::Item(item) => (rank::NODES, &item.node, rank::ITEMS, Some(item.id.clone())),
         Piece::Card(_) => (8, "", 0, single),
         Piece::CardIsReplaced => (9, "", 0, single),
-        Piece::Message(message) => (rank::MESSAGES, "", 0, message.id.clone()),
+        Piece::Message(_) => (rank::MESSAGES, "", 0, None),
         Piece::Subject { .. } => (11, "", 0, single),
         Piece::Disabled { .. } => (13, "", 0, single),
         Piece::RemovedName(name) => (14, "", 0, Some(name.clone())),
@@ -111,21 +114,11 @@ enum Merged {
     Second,
     /// The first has taken in the second, and keeps its position.
     First,
-    /// The second is a message with an id that is taken.
-    Repeated,
 }
 
-/// Sources spread one piece over several rows, and have a waiting message both in the queue and in the archive.
+/// Sources spread one piece over several rows.
 fn merge(first: &mut Piece, second: &mut Piece) -> Merged {
     match (first, second) {
-        (Piece::Message(first), Piece::Message(second)) => match (first.is_archived, second.is_archived) {
-            (false, true) => second.is_waiting |= first.is_waiting,
-            (true, false) => {
-                first.is_waiting |= second.is_waiting;
-                return Merged::First;
-            }
-            _ => return Merged::Repeated,
-        },
         (Piece::Contact(first), Piece::Contact(second)) => {
             second.name = first.name.take().or(second.name.take());
             second.groups.append(&mut first.groups);
@@ -184,7 +177,12 @@ pub(crate) fn piece_in(json: &str) -> Result<Piece> {
 }
 
 pub(crate) fn json_of(value: &impl serde::Serialize) -> String {
-    serde_json::to_string(value).unwrap_or_default()
+    // A usual message then needs no second allocation.
+    let mut json = Vec::with_capacity(1_024);
+    serde_json::to_writer(&mut json, value)
+        .ok()
+        .and_then(|()| String::from_utf8(json).ok())
+        .unwrap_or_default()
 }
 
 impl Spool {
@@ -195,7 +193,7 @@ impl Spool {
     pub fn new() -> Result<Self> {
         let database = Connection::open("")?;
         database.execute_batch(SCHEMA)?;
-        Ok(Self { database, added: Cell::new(0), origin: 0 })
+        Ok(Self { database, added: Cell::new(0), run: RefCell::default(), origin: 0 })
     }
 
     /// The number of pieces that were added, also those that became part of another.
@@ -209,52 +207,27 @@ impl Spool {
     /// The temporary file has failed.
     pub fn add(&self, owner: &Owner, position: u64, piece: Piece) -> Result {
         let json = json_of(&piece);
-        self.put(owner, (piece, json), Placing { position, ..Placing::default() }).map(drop)
+        self.put(owner, (piece, json), Placing { position, ..Placing::default() })
     }
 
-    /// Adds a piece, which comes with its JSON. Returns false if it is a message whose id is taken.
-    pub(crate) fn put(
-        &self,
-        owner: &Owner,
-        (mut piece, json): (Piece, String),
-        placing: Placing,
-    ) -> Result<bool> {
+    /// Adds a piece, which comes with its JSON.
+    pub(crate) fn put(&self, owner: &Owner, (mut piece, json): (Piece, String), placing: Placing) -> Result {
         self.added.set(self.added.get() + 1);
-        // NULL equals no other key.
+        if let Piece::Message(message) = &piece {
+            return self.put_message(owner, message, &json, placing.position);
+        }
         let (rank, node, part, key) = place(owner, &piece);
         let (owner, node) = (owner_key(owner), node.to_owned());
-        let is_ordered = rank == rank::MESSAGES || part == rank::ITEMS;
-        let order = if is_ordered { (placing.position.cast_signed(), self.added.get()) } else { (0, 0) };
-        let insert = |sql, piece: &Piece, json: &str, (position, tie): (i64, i64)| {
-            // A waiting message has the same hash with and without its entry in the archive, which a second run may skip.
-            let (hash, archived_at, is_waiting) = match piece {
-                Piece::Message(it) => (
-                    hash_of(it.id.as_deref().unwrap_or(json)),
-                    (it.is_archived || !it.is_waiting).then_some(it.at.cast_signed()),
-                    it.is_waiting,
-                ),
-                _ => (hash_of(json), None, false),
-            };
-            let (hash, is_derived) = (hash.cast_signed(), placing.is_derived);
-            let values = params![
-                owner,
-                rank,
-                node,
-                part,
-                key,
-                position,
-                tie,
-                is_derived,
-                hash,
-                archived_at,
-                is_waiting,
-                json
-            ];
+        let order =
+            if part == rank::ITEMS { (placing.position.cast_signed(), self.added.get()) } else { (0, 0) };
+        let insert = |sql, json: &str, (position, tie): (i64, i64)| {
+            let (hash, is_derived) = (hash_of(json).cast_signed(), placing.is_derived);
+            let values = params![owner, rank, node, part, key, position, tie, is_derived, hash, json];
             self.database.prepare_cached(sql)?.execute(values)
         };
-        let sql = "INSERT OR IGNORE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
-        if insert(sql, &piece, &json, order)? == 1 || placing.is_derived {
-            return Ok(true);
+        let sql = "INSERT OR IGNORE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, ?)";
+        if insert(sql, &json, order)? == 1 || placing.is_derived {
+            return Ok(());
         }
         let sql =
             "SELECT json, position, tie FROM pieces WHERE (owner, rank, node, part, key) = (?, ?, ?, ?, ?)";
@@ -262,13 +235,12 @@ impl Spool {
         let (first, position, tie): (String, _, _) =
             select.query_row(params![owner, rank, node, part, key], |row| row.try_into())?;
         let mut first = piece_in(&first)?;
-        let sql = "INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+        let sql = "INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, ?)";
         match merge(&mut first, &mut piece) {
-            Merged::First => insert(sql, &first, &json_of(&first), (position, tie))?,
-            Merged::Second => insert(sql, &piece, &json_of(&piece), order)?,
-            Merged::Repeated => return Ok(false),
+            Merged::First => insert(sql, &json_of(&first), (position, tie))?,
+            Merged::Second => insert(sql, &json_of(&piece), order)?,
         };
-        Ok(true)
+        Ok(())
     }
 
     /// The owner after this one, or the first. Accounts come first.
@@ -276,6 +248,7 @@ impl Spool {
     /// # Errors
     /// The temporary file has failed.
     pub fn owner_after(&self, owner: Option<&Owner>) -> Result<Option<Owner>> {
+        self.end_run()?;
         let sql = "SELECT owner FROM pieces WHERE owner > ? ORDER BY owner LIMIT 1";
         let after = owner.map(owner_key).unwrap_or_default();
         let next = self.database.prepare_cached(sql)?.query_row([after], |row| row.get(0));
@@ -289,15 +262,31 @@ impl Spool {
         ranks: RangeInclusive<u8>,
         mut take: impl FnMut(Piece) -> Result<(), E>,
     ) -> Result<(), E> {
-        let sql = "SELECT json FROM pieces WHERE owner = ? AND rank BETWEEN ? AND ? \
-                   ORDER BY rank, node, part, position, tie, key";
-        let mut statement = self.database.prepare_cached(sql).map_err(Error::from)?;
-        let mut rows =
-            statement.query(params![owner_key(owner), ranks.start(), ranks.end()]).map_err(Error::from)?;
-        while let Some(row) = rows.next().map_err(Error::from)? {
-            let json: String = row.get(0).map_err(Error::from)?;
-            take(piece_in(&json)?)?;
+        let mut texts = Texts::default();
+        for (rank, _, place) in self.rows(owner, &ranks)? {
+            if rank != rank::MESSAGES {
+                take(texts.piece(self, place)?)?;
+                continue;
+            }
+            for head in self.messages(owner)?.0 {
+                take(texts.piece(self, head.place)?)?;
+            }
         }
         Ok(())
+    }
+
+    /// The rank, the hash and the place of an owner's pieces with these ranks, in order. One stands for all messages.
+    pub(crate) fn rows(&self, owner: &Owner, ranks: &RangeInclusive<u8>) -> Result<Vec<(u8, u64, Place)>> {
+        self.end_run()?;
+        let sql = "SELECT rank, hash, rowid FROM pieces WHERE owner = ? AND rank BETWEEN ? AND ? \
+                   ORDER BY rank, node, part, position, tie, key";
+        let mut select = self.database.prepare_cached(sql)?;
+        let rows = select.query_map(params![owner_key(owner), ranks.start(), ranks.end()], |row| {
+            let (rank, hash, row): (u8, i64, i64) = row.try_into()?;
+            Ok((rank, hash.cast_unsigned(), Place { row, part: None, is_plain: false, waits: false }))
+        })?;
+        let mut rows = rows.collect::<Result<Vec<_>, _>>()?;
+        rows.dedup_by(|second, first| [first.0, second.0] == [rank::MESSAGES; 2]);
+        Ok(rows)
     }
 }

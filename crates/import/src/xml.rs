@@ -12,8 +12,8 @@ pub(crate) const INVALID: &str = "its XML is invalid";
 
 /// Appends a name. `None` if it has a character that would end it, and so add markup. The framer checks the rest.
 pub(crate) fn push_name(name: &str, out: &mut String) -> Option<()> {
-    let is_markup = |c: char| c <= ' ' || "<>/='\"&!?".contains(c);
-    (!name.is_empty() && !name.contains(is_markup)).then(|| out.push_str(name))
+    let is_markup = |byte| matches!(byte, 0..=b'"' | b'&' | b'\'' | b'/' | b'<'..=b'?');
+    (!name.is_empty() && !name.bytes().any(is_markup)).then(|| out.push_str(name))
 }
 
 /// Appends an attribute.

@@ -7,19 +7,21 @@ use crate::char_class;
 /// A carriage return would be read as a line feed (XML 1.0 2.11). `>` must only be escaped after `]]`, but always is.
 /// Characters that XML does not allow become U+FFFD.
 pub fn escape_text(text: &str, out: &mut String) {
-    escape(text, char_class::text_run, in_text, |part| out.push_str(part));
+    escape(text, (char_class::text_run, char_class::text_run), in_text, |part| out.push_str(part));
 }
 
 /// Appends an attribute value for single or double quotes. Quotes, tab and line feed are escaped as well, because
 /// white space would be read as spaces (XML 1.0 3.3.3). Characters that XML does not allow become U+FFFD.
 pub fn escape_attribute(value: &str, out: &mut String) {
-    escape(value, char_class::value_run, in_attribute, |part| out.push_str(part));
+    escape(value, (char_class::value_run, |_: &[u8]| 0), in_attribute, |part| out.push_str(part));
 }
 
 /// Like [`escape_attribute`], to bytes.
 #[inline]
 pub fn escape_attribute_to(value: &str, out: &mut Vec<u8>) {
-    escape(value, char_class::value_run, in_attribute, |part| out.extend_from_slice(part.as_bytes()));
+    escape(value, (char_class::value_run, |_: &[u8]| 0), in_attribute, |part| {
+        out.extend_from_slice(part.as_bytes())
+    });
 }
 
 fn in_text(byte: u8) -> Option<&'static str> {
@@ -49,11 +51,12 @@ fn in_attribute(byte: u8) -> Option<&'static str> {
     }
 }
 
-/// Passes the escaped text to `push`. `plain` returns the number of bytes at the beginning that need no check.
+/// Passes the escaped text to `push`. `plain` returns the number of bytes at the beginning that need no check,
+/// and `again` those behind a replacement.
 #[inline]
 fn escape(
     text: &str,
-    plain: impl Fn(&[u8]) -> usize,
+    (plain, again): (impl Fn(&[u8]) -> usize, impl Fn(&[u8]) -> usize),
     replacement: impl Fn(u8) -> Option<&'static str>,
     mut push: impl FnMut(&str),
 ) {
@@ -74,6 +77,7 @@ fn escape(
         push(replacement);
         position += length;
         copied = position;
+        position += again(bytes.get(position..).unwrap_or_default());
     }
     push(text.get(copied..).unwrap_or_default());
 }

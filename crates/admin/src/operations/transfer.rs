@@ -125,6 +125,10 @@ impl Operation for Describe {
 pub struct Import {
     /// The owner and the portion, as JSON
     pub json: String,
+    /// The JSON of a portion that replaces that one, and has no clear password and no renewal
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<String>,
     /// True if the audit log has this import already
     #[arg(long)]
     #[serde(default)]
@@ -159,7 +163,8 @@ impl Operation for Import {
             let rows = context.read(key.clone(), stored::nodes_queries()).await?;
             renewal.records = stored::nodes_in(&rows).ok_or_else(ControlError::failed)?;
         }
-        let reply = context.administration.ask(key, request(&portion)).await;
+        let request = self.written.map_or_else(|| request(&portion), stored::written_request);
+        let reply = context.administration.ask(key, request).await;
         reply.as_ref().and_then(progress_in).map(|progress| json!(progress)).ok_or_else(ControlError::failed)
     }
 

@@ -104,7 +104,11 @@ pub(super) fn decode_reply(operation: &str, line: &[u8]) -> Answer<Reply> {
 }
 
 fn line(key: &str, value: &Value) -> Vec<u8> {
-    format!("{{\"version\":{PROTOCOL_VERSION},\"{key}\":{value}}}\n").into_bytes()
+    let mut line = format!("{{\"version\":{PROTOCOL_VERSION},\"{key}\":").into_bytes();
+    // Neither a `Value` nor a `Vec` can make this fail.
+    let _ = serde_json::to_writer(&mut line, value);
+    line.extend_from_slice(b"}\n");
+    line
 }
 
 fn decode(line: &[u8], bytes_max: usize) -> Answer<Line> {

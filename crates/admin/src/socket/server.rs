@@ -139,7 +139,7 @@ fn report(ended: Result<(), tokio::task::JoinError>) {
 }
 
 async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
-    let mut stream = BufReader::new(stream);
+    let mut stream = BufReader::with_capacity(64 << 10, stream);
     if let Err(error) = check_peer(stream.get_ref()) {
         send(&mut stream, &encode_reply(None, Err(error))).await;
         return;

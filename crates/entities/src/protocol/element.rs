@@ -1,6 +1,5 @@
 //! Writes and reads internal elements. A type says where each of its fields stands, and gets both directions from that.
 
-use crate::stored;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{Effects, Event, Key, LogId};
@@ -180,9 +179,8 @@ places! {
     /// The text of the element, as JSON.
     struct Json;
     [T: Serialize + DeserializeOwned] Json => T {
-        // JSON leaves these two as they are, but XML does not allow them.
-        |_, value, to| to.text(&json(value).replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff"));
-        |_, from| stored::read(from.text().as_bytes());
+        |_, value, to| to.text(&fit_for_xml(json(value)));
+        |_, from| serde_json::from_str(&from.text()).ok();
     }
     /// The same with sorted keys. `None` is no text.
     struct SortedJson;
@@ -212,6 +210,11 @@ places! {
         |Addresses(name, ns), all, to| all.iter().fold(to, |to, it| to.open(name, ns).attr("jid", it.as_str()).close());
         |_, from| Some(from.children().filter_map(|child| FullJid::of(child.attribute("jid")?)).collect());
     }
+}
+
+/// JSON leaves these two characters as they are, but XML does not allow them.
+pub(crate) fn fit_for_xml(json: String) -> String {
+    if json.is_ascii() { json } else { json.replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff") }
 }
 
 /// A value as JSON.

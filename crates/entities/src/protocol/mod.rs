@@ -22,9 +22,9 @@ pub mod stay;
 #[expect(unreachable_pub, reason = "the macro for elements makes them public")]
 pub(crate) mod subscriptions;
 
-pub(crate) use element::json;
 use element::{Children, Flag, Json, Place, SortedJson, Text, Texts};
 pub use element::{Internal, Payload, Request};
+pub(crate) use element::{fit_for_xml, json};
 use stentor_xmpp::{Condition, IqType, Kind, Stanza};
 
 const ADMIN: &str = "urn:stentor:admin:1";

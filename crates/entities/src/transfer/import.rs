@@ -131,6 +131,11 @@ pub fn request(portion: &Portion) -> Command {
     Command::Request(portion.to_iq())
 }
 
+/// The same for the JSON of a portion.
+pub fn written_request(json: String) -> Command {
+    Command::Request(operators::WrittenPortion { json: crate::protocol::fit_for_xml(json) }.to_iq())
+}
+
 /// The progress in the answer to a [`request`], and whether the entity has taken the portion without any remark. `None`
 /// if the entity has failed.
 pub fn progress_in(reply: &Reply) -> Option<(Progress, bool)> {

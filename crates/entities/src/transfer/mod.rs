@@ -16,7 +16,7 @@ pub use crate::user::credentials_in;
 pub(crate) use export::{Stage, stored_text};
 pub use export::{export_page, export_queries};
 pub(crate) use import::{IMPORTED, Imported, Importer, Notes, Taken, answer, invalid_address};
-pub use import::{Remark, key_of, progress_in, request};
+pub use import::{Remark, key_of, progress_in, request, written_request};
 pub use known::{archived_in, archived_query, known_in, known_query};
 pub use known::{nodes_in, nodes_queries, waiting_in, waiting_query};
 pub use messages::alias_of;

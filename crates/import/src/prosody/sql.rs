@@ -93,7 +93,7 @@ fn read_entries(database: &mut dyn Database, stores: &Stores<'_>) -> Result {
 }
 
 fn text(text: &str) -> Value {
-    Value::Text(text.as_bytes().to_vec())
+    Value::Text(text.as_bytes().into())
 }
 
 fn value_in(row: Row<'_>) -> Option<Value> {
@@ -112,7 +112,7 @@ fn from_json(json: Json) -> Value {
         Json::Null => Value::Nil,
         Json::Bool(flag) => Value::Flag(flag),
         Json::Number(number) => number.as_f64().map_or(Value::Nil, Value::Number),
-        Json::String(string) => Value::Text(string.into_bytes()),
+        Json::String(string) => Value::Text(string.into_bytes().into()),
         Json::Array(values) => Value::Table(values.into_iter().map(from_json).collect(), Vec::new()),
         Json::Object(fields) => {
             let (mut list, mut pairs) = (Vec::new(), Vec::new());

@@ -19,7 +19,7 @@ fn erlang(text: impl Read) -> Result<Option<Term>, SyntaxError> {
 
 #[test]
 fn lua_values_are_read() {
-    let text = |text: &str| Value::Text(text.into());
+    let text = |text: &str| Value::Text(text.as_bytes().into());
     for (given, expected) in [
         (r#"return "\195\169\"\\\n\0491";"#, text("é\"\\\n11")),
         ("-- note\nitem(-1.5e3);", Value::Number(-1_500.0)),

@@ -52,8 +52,11 @@ fn check(name: &str, write: impl Fn(&[(&str, &[u64])]) -> tempfile::TempDir) {
     .unwrap();
 
     times.extend([last - 1, last + 5]);
-    let all =
-        contents(spool(&write(&[(name, &times), ("new", &[START])]).path().join("source"), &server)).unwrap();
+    let all = contents(
+        spool(&write(&[(name, &times), ("new", &[START])]).path().join("source"), &server),
+        &mut Default::default(),
+    )
+    .unwrap();
     let mut read: Vec<u64> =
         all.iter().filter_map(|(_, piece)| Some(piece["message"]["at"].as_u64()? / 1_000)).collect();
     read.sort_unstable();

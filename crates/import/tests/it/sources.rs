@@ -29,18 +29,23 @@ fn pieces_in_sql(statements: &str, files: &[(&str, &str)]) -> Result<(Vec<(Strin
 }
 
 fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, Report), Error> {
-    let (spool, report) = read(vec![Source::Path(source.to_owned())], &Options::default(), None, &|_| {})?;
+    let (spool, mut report) =
+        read(vec![Source::Path(source.to_owned())], &Options::default(), None, &|_| {})?;
     report.check_damage()?;
-    Ok((contents(spool)?, report))
+    Ok((contents(spool, &mut report)?, report))
 }
 
 /// Each owner with each of its pieces as JSON.
-pub(crate) fn contents(spool: Spool) -> Result<Vec<(String, Value)>, Error> {
+pub(crate) fn contents(spool: Spool, report: &mut Report) -> Result<Vec<(String, Value)>, Error> {
     let mut all = Vec::new();
     for_plans(spool, |plan| {
         let owner = plan.contents.owner.to_string();
-        while let Some(portion) = plan.next_portion().unwrap() {
-            all.extend(portion.pieces.iter().map(|piece| (owner.clone(), json!(piece))));
+        plan.report_repeated(report);
+        while let Some(mut written) = plan.next_portion().unwrap() {
+            written.complete().unwrap();
+            let whole: stentor_transfer::Portion = serde_json::from_str(&written.to_json()).unwrap();
+            assert_eq!(json!(whole), json!(written.portion));
+            all.extend(written.portion.pieces.iter().map(|piece| (owner.clone(), json!(piece))));
         }
         all.extend(plan.files().map(|file| (owner.clone(), json!({ "file": file.unwrap().0 }))));
     })?;
@@ -267,6 +272,29 @@ fn message_keeps_its_time_or_is_named() {
         assert_eq!(of(&all, "a@h", "message")[0]["at"], at, "{stamp}");
         assert_eq!(report.changed.len(), usize::from(at == 0), "{stamp}");
     }
+}
+
+#[test]
+fn message_comes_once_for_its_id() {
+    let (spool, owner) = (Spool::new().unwrap(), stentor_transfer::Owner::Account("a@h".into()));
+    let sent = [
+        (2, "b", false, "queue"),
+        (1, "a", true, "first"),
+        (3, "b", true, "second"),
+        (4, "a", true, "again"),
+    ];
+    for (position, id, is_archived, xml) in sent {
+        let message = json!({ "message": { "id": id, "at": 1, "xml": xml, "is_archived": is_archived,
+            "is_waiting": !is_archived, "is_author_hidden": false } });
+        spool.add(&owner, position, serde_json::from_value(message).unwrap()).unwrap();
+        // Each message gets a row of its own.
+        spool.owner_after(None).unwrap();
+    }
+    let mut report = Report::default();
+    let messages = of(&contents(spool, &mut report).unwrap(), "a@h", "message");
+    let seen: Vec<_> = messages.iter().map(|it| json!([it["xml"], it["is_waiting"] == true])).collect();
+    assert_eq!(seen, [json!(["first", false]), json!(["second", true])]);
+    assert!(report.left_out.keys().eq(["archived messages: an earlier one has the same id"]), "{report:?}");
 }
 
 #[test]

@@ -164,12 +164,16 @@ fn begin_import(server: &Server, source: &Path) {
     let sources = vec![Source::Path(source.to_owned())];
     let (spool, _) = stentor_import::read(sources, &Options::default(), None, &|_| {}).unwrap();
     let owner = spool.owner_after(None).unwrap().unwrap();
-    let portion = Plan::new(&spool.into(), &owner, u64::MAX >> 1).unwrap().next_portion().unwrap();
-    send(server, &json!((owner, portion)));
+    let mut written =
+        Plan::new(&spool.into(), &owner, u64::MAX >> 1).unwrap().next_portion().unwrap().unwrap();
+    written.complete().unwrap();
+    send(server, &json!((owner, written.portion)));
 }
 
 fn send(server: &Server, json: &Value) -> Value {
-    terminal(server).call(&transfer::Import { json: json.to_string(), is_continued: false }).unwrap()[0]
+    terminal(server)
+        .call(&transfer::Import { json: json.to_string(), written: None, is_continued: false })
+        .unwrap()[0]
         .take()
 }
 

@@ -99,6 +99,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let mut plan = Plan::new(self.spool, owner, Context::now())?;
+        plan.report_repeated(&mut lock(&self.summary).report);
         let mut left = plan.size();
         let mut advance = |pieces: u64| {
             self.advance(pieces.min(left));
@@ -118,7 +119,9 @@ impl<'a> Run<'a> {
                 true
             }
             Difference::Removed(portion, reason) => {
-                match self.is_dry || self.send(owner, &portion, Progress::Stored(0))?.0 != Progress::Exists {
+                match self.is_dry
+                    || self.send(owner, (&portion, None), Progress::Stored(0))?.0 != Progress::Exists
+                {
                     true => lock(&self.summary).report.change(owner, reason),
                     false => lock(&self.summary).report.leave_out(owner, USED),
                 }
@@ -148,14 +151,22 @@ impl<'a> Run<'a> {
         let (owner, mut progress) = (&plan.contents.owner.clone(), Progress::Stored(0));
         let Some(mut rehearsal) = Rehearsal::new(owner, &domain.hosts) else { return Ok(false) };
         let (mut rehearsed, mut is_plain) = (0, false);
-        while let Some(mut portion) = plan.next_portion()? {
-            advance(portion.pieces.len() as u64);
-            portion.contents = (portion.is_last && self.is_renewable).then(|| brought(plan, domain));
+        // Otherwise the server has to look into a portion before its entity does.
+        let has_password = plan.credentials.as_ref().is_some_and(|it| it.password.is_some());
+        let is_ready = renewer.is_none() && !matches!(owner, Owner::Group(_));
+        while let Some(mut written) = plan.next_portion()? {
+            advance(written.size());
+            let is_last = written.portion.is_last;
+            written.portion.contents = (is_last && self.is_renewable).then(|| brought(plan, domain));
+            let json = (is_ready && !(is_last && has_password)).then(|| written.to_json());
+            if json.is_none() {
+                written.complete()?;
+            }
             if let Some(renewer) = &mut renewer {
-                renewer.reduce(plan, &mut portion)?;
+                renewer.reduce(plan, &mut written.portion)?;
             }
             if domain.is_served && !(self.is_dry && renewer.is_some()) {
-                (progress, is_plain) = self.send(owner, &portion, progress)?;
+                (progress, is_plain) = self.send(owner, (&written.portion, json), progress)?;
             }
             if progress == Progress::Exists {
                 let exists = "everything of it: it exists here already, and was not changed";
@@ -164,10 +175,13 @@ impl<'a> Run<'a> {
             }
             // Later remarks can depend on any piece but an archived message.
             let is_archived = |piece: &Piece| matches!(piece, Piece::Message(it) if !it.is_waiting);
-            if is_plain && (portion.is_last || portion.pieces.iter().all(is_archived)) {
-                self.note(owner, &portion, Vec::new());
+            if is_plain && (is_last || written.portion.pieces.iter().all(is_archived)) {
+                written.count_archived(owner, &mut lock(&self.summary).report);
+                self.note(owner, &written.portion, Vec::new());
                 continue;
             }
+            written.complete()?;
+            let mut portion = written.portion;
             (portion.from, rehearsed) = (rehearsed, rehearsed + portion.pieces.len() as u64);
             // The end of a rehearsal looks at the password, which a renewal may not have.
             let has_password = matches!(portion.pieces.last(), Some(Piece::Credentials(_)));
@@ -199,26 +213,29 @@ impl<'a> Run<'a> {
     }
 
     /// Brings a portion to the server, unless `progress` shows that it is there. A dry run only asks for the progress.
+    /// `written` is the whole portion, if the server can pass it on as it is.
     /// The flag is true if the server has taken the portion without any remark.
     fn send(
         &self,
         owner: &Owner,
-        portion: &Portion,
+        (portion, written): (&Portion, Option<String>),
         progress: Progress,
     ) -> Result<(Progress, bool), Failure> {
         let question = Portion { source: portion.source.clone(), from: u64::MAX, ..Portion::default() };
-        let sent = match progress {
-            _ if self.is_dry && portion.from == 0 => &question,
+        let (sent, written) = match progress {
+            _ if self.is_dry && portion.from == 0 => (&question, None),
             // All pieces of this portion of a renewal are here already.
-            _ if portion.pieces.is_empty() && !portion.is_last => return Ok((progress, false)),
-            Progress::Stored(stored) if !self.is_dry && stored == portion.from => portion,
+            _ if portion.pieces.is_empty() && written.is_none() && !portion.is_last => {
+                return Ok((progress, false));
+            }
+            Progress::Stored(stored) if !self.is_dry && stored == portion.from => {
+                (if written.is_some() { &question } else { portion }, written)
+            }
             _ => return Ok((progress, false)),
         };
         let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
-        match ask(
-            self.terminal,
-            &transfer::Import { json, is_continued: self.is_audited.swap(true, Relaxed) },
-        )? {
+        let is_continued = self.is_audited.swap(true, Relaxed);
+        match ask(self.terminal, &transfer::Import { json, written, is_continued })? {
             (Progress::Stored(stored), _) if !self.is_dry && (portion.is_last || stored <= portion.from) => {
                 Err(changed_meanwhile(owner))
             }

@@ -1,5 +1,6 @@
 //! The running server, as both commands use it.
 
+use std::cell::Cell;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -8,12 +9,18 @@ use serde_json::json;
 use stentor_admin::cli::{Failure, FailureKind, Output, Terminal};
 use stentor_admin::limits::PROGRESS_PAUSE;
 use stentor_admin::operations::transfer;
+use stentor_admin::socket::ControlClient;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_transfer::{FileAnswer, FileRequest};
 
 /// Attempts for a request that has failed in the server. Together they outlast the loss of a member.
 const ATTEMPTS_MAX: u32 = 20;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// The connection of this thread's last request. If the server has closed it since, the next one is repeated.
+    static CONNECTION: Cell<Option<ControlClient>> = const { Cell::new(None) };
+}
 
 /// Why a command ends. `Failure` and the readers' error are of other crates, so this joins them.
 pub(super) struct Stop(pub Failure);
@@ -40,8 +47,9 @@ impl From<stentor_import::Error> for Stop {
 pub(super) fn call<O: Operation>(terminal: &Terminal, operation: &O) -> Result<O::Output, Failure> {
     // `Terminal::call` would need the terminal for itself, and several threads share it.
     let attempt = || -> Result<O::Output, Failure> {
-        let output =
-            terminal.connect()?.ask(&O::ABOUT, json!(operation), &|text| terminal.output.progress(text))?;
+        let mut client = CONNECTION.take().map_or_else(|| terminal.connect(), Ok)?;
+        let output = client.ask(&O::ABOUT, json!(operation), &|text| terminal.output.progress(text))?;
+        CONNECTION.set(Some(client));
         serde_json::from_value(output).map_err(|_| unexpected())
     };
     for _ in 1..ATTEMPTS_MAX {
