@@ -5,6 +5,7 @@ use crate::administration::ledger::Ledger;
 use crate::catalog::{self, Catalog};
 use crate::groups::{self, Groups};
 use crate::keystore::{self, Keystore};
+use crate::pubsub::{model::address, node::Relay};
 use crate::registry::{self, Registry};
 use crate::webhooks::{Queue, webhook_of};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
@@ -22,6 +23,7 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
         Key::User(_) => of::<User>(key, epoch, hosts),
         Key::Room(_) => of::<Room>(key, epoch, hosts),
         Key::Service(ref it) if it.local() == Some(groups::LOCALPART) => of::<Groups>(key, epoch, hosts),
+        Key::Node(ref it) if address::node_of_relay(it).is_some() => of::<Relay>(key, epoch, hosts),
         Key::Node(_) => of::<ServiceNode>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Ledger<Catalog>>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == registry::ADDRESS => of::<Registry>(key, epoch, hosts),

@@ -80,6 +80,7 @@ impl Member {
         };
         let mut hosts = Hosts::new(vec![host], limits, "0", stage.time().unix);
         hosts.planted = planted;
+        hosts.at_once_max = 2;
         hosts.level = stage.level();
         hosts.webhooks = stage.listeners.iter().map(|_| webhook()).collect();
         hosts.scripts = stage.has_scripts.then(crate::scripts::scripts).unwrap_or_default();

@@ -9,7 +9,8 @@ use crate::pubsub::model::address;
 use crate::pubsub::service::parts;
 use crate::user::is_for_operator;
 use crate::{Hosts, Role, groups};
-use stentor_engine::{Effects, Event, Key, Reply};
+use std::sync::Arc;
+use stentor_engine::{Broadcast, Effects, Event, Key, Reply};
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError};
 
 /// The entity that answers for an address.
@@ -29,6 +30,24 @@ impl Hosts {
         let find = if is_for_operator(&stanza) { Self::reader_of } else { Self::entity_of };
         if let Some(key) = stanza.to().and_then(|to| find(self, to)) {
             effects.send(key, Event::Relay(stanza));
+        }
+    }
+
+    /// Sends a stanza to each address of `to` that is not in `except`. A long list is one effect.
+    pub(crate) fn broadcast(
+        &self,
+        stanza: &Stanza,
+        to: &Arc<Vec<Jid>>,
+        except: &[Jid],
+        effects: &mut Effects,
+    ) {
+        if to.len() > self.at_once_max {
+            return effects.broadcast(Broadcast::new(stanza.clone(), Arc::clone(to), except.to_vec()));
+        }
+        for to in to.iter().filter(|to| !except.contains(to)) {
+            if let Some(key) = self.entity_of(to) {
+                effects.send(key, Event::Relay(stanza.clone().with_to(to.clone())));
+            }
         }
     }
 

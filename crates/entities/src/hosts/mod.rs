@@ -162,6 +162,8 @@ pub struct Hosts {
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
+    /// Receivers that get a stanza at once. More get it in portions.
+    pub at_once_max: usize,
     /// The format level in force. Entities store and send nothing of a higher one.
     pub level: FormatLevel,
     /// The meaning of the capability hashes that clients send (XEP-0115), as far as a client has explained them.
@@ -198,6 +200,7 @@ impl Hosts {
             has_proxy: false,
             scripts: Arc::default(),
             is_clustered: false,
+            at_once_max: 256,
             level: FormatLevel::NEWEST,
             known_hashes: Arc::default(),
             subscribers: Arc::default(),

@@ -37,10 +37,8 @@ impl InRoom<'_, Mentions> {
                 reference.attribute("uri").filter(|_| reference.attribute("type") == Some("mention"))?;
             self.mentioned(&Jid::parse(uri.strip_prefix("xmpp:")?).ok()?)
         });
-        let mut mentioned: BTreeSet<BareJid> = mentioned.collect();
-        for occupant in self.occupants().iter() {
-            mentioned.remove(&occupant.person());
-        }
+        let mentioned: BTreeSet<BareJid> =
+            mentioned.filter(|person| self.occupants().clients().of(person).next().is_none()).collect();
         let Some(forwarded) = Forwarded::of(said, Some(self.now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();
         let speaker = said.from().and_then(Jid::resource).and_then(|nick| self.occupants().get(nick));

@@ -14,6 +14,8 @@
 
 use super::Mark;
 use bytes::Bytes;
+use std::fmt::Display;
+use std::io::Write;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
 use stentor_engine::{Append, LogId, Now, StreamId};
 use stentor_upload::escaped;
@@ -79,6 +81,10 @@ pub(crate) fn contact(address: &Jid) -> Box<str> {
     let bare = address.to_bare();
     let end = bare.as_str().floor_char_boundary(CONTACT_BYTES_MAX);
     bare.as_str().get(..end).unwrap_or_default().into()
+}
+
+fn shown(value: &Option<impl Display>) -> Option<&dyn Display> {
+    value.as_ref().map(|value| value as _)
 }
 
 fn unescaped(alias: &str) -> Option<Box<str>> {
@@ -156,38 +162,36 @@ impl Entry {
 
     /// As it is stored.
     pub(crate) fn to_bytes(&self) -> Bytes {
-        let mut out = Vec::with_capacity(self.stanza.size() + 160);
+        let mut out = Vec::with_capacity(self.stanza.size() + 224);
         let (way, whom, counted) = match &self.way {
             Way::Out(counted) => ("out", None, *counted),
             Way::In(whom) => ("in", Some(*whom), None),
             Way::Own(whom, counted) => ("own", Some(*whom), *counted),
             Way::Said(_) => ("said", None, None),
         };
-        // A bare JID has no character that would have to be escaped here (RFC 7622 3.3.1).
-        let by = match &self.way {
-            Way::Said(person) => format!(" by='{person}'"),
-            _ => String::new(),
+        let mut push = |parts: &[&str]| parts.iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
+        push(&["<log:entry xmlns:log='", NS, "' xmlns='", ns::CLIENT, "' v='1'"]);
+        // No value has a character that would have to be escaped, and a bare JID neither (RFC 7622 3.3.1).
+        let mut attribute = |name: &str, value: Option<&dyn Display>| {
+            value.into_iter().for_each(|value| drop(write!(out, " {name}='{value}'")));
         };
-        let whom = match whom {
-            None => "",
-            Some(For::Any) => " to='any'",
-            Some(For::Named) => " to='named'",
-            Some(For::Device) => " to='device'",
-        };
-        let counted = counted.map(|(stream, count)| format!(" stream='{stream}' count='{count}'"));
-        let answers = self.answers.map(|mark| format!(" answers='{mark}'")).unwrap_or_default();
-        let same = self.same.map(|id| format!(" same='{}'", id.0)).unwrap_or_default();
-        let alias = self.alias.as_deref().map(|it| format!(" alias='{}'", escaped(it))).unwrap_or_default();
-        let archive = if self.is_archived { " archive='1'" } else { "" };
-        let watch = if self.is_watched { " watch='1'" } else { "" };
-        let meta = format!(
-            "way='{way}'{archive}{whom}{by}{}{answers}{same}{alias}{watch}",
-            counted.unwrap_or_default()
-        );
-        out.extend_from_slice(
-            format!("<log:entry xmlns:log='{NS}' xmlns='{}' v='1' at='{}' {meta}>", ns::CLIENT, self.at)
-                .as_bytes(),
-        );
+        let whom = whom.map(|whom| match whom {
+            For::Any => "any",
+            For::Named => "named",
+            For::Device => "device",
+        });
+        attribute("at", Some(&self.at));
+        attribute("way", Some(&way));
+        attribute("archive", self.is_archived.then_some(&"1"));
+        attribute("to", shown(&whom));
+        attribute("by", if let Way::Said(person) = &self.way { Some(person) } else { None });
+        attribute("stream", shown(&counted.map(|(stream, _)| stream)));
+        attribute("count", shown(&counted.map(|(_, count)| count)));
+        attribute("answers", shown(&self.answers));
+        attribute("same", shown(&self.same.map(|id| id.0)));
+        attribute("alias", shown(&self.alias.as_deref().map(escaped)));
+        attribute("watch", self.is_watched.then_some(&"1"));
+        out.push(b'>');
         self.stanza.write_to(&mut out);
         out.extend_from_slice(b"</log:entry>");
         out.into()

@@ -20,7 +20,7 @@ mod resent;
 mod seen;
 
 pub(crate) use ids::{first_of, time_of};
-pub(crate) use outbox::{EVENTS_MAX, Letter, REPEAT, Settled};
+pub(crate) use outbox::{Letter, REPEAT, Settled};
 pub(crate) use resent::{Mark, SENT, exchange};
 pub(crate) use seen::{SEEN, newest_of_oldest};
 

@@ -43,6 +43,19 @@ elements! { NS;
     /// From an account to itself: bookmarks a room, or without a name removes its bookmark. With `old_name`, none is
     /// added, but one that has this name is renamed.
     Bookmark = "bookmark" -> () { room: String, name: Option<String>, old_name: Option<String> }
+    /// From a node to one of its relays: changes of subscriptions, after the end of all earlier ones if `is_cleared`.
+    #[derive(Default)]
+    Receivers = "receivers" { is_cleared: bool = "clear", all: Vec<Receiver> = Children }
+    /// One of these changes.
+    Receiver = "receiver" {
+        jid: Jid,
+        has_ended: bool = Flag("ended", "1"),
+        is_approved: bool = Flag("approved", "1"),
+        delivers: bool = Flag("delivers", "1"),
+        has_gap: bool = Flag("gap", "1"),
+    }
+    /// In a notification to a relay: whether all its subscribers get it, and how many of them at a time.
+    Spread = "spread" { is_for_all: bool = "all", window: u16 }
     /// From an account to itself: work on its nodes is due.
     Upkeep = "upkeep" {}
 }

@@ -3,7 +3,6 @@
 
 use super::messages::{FASTEN, MODERATE_BEFORE};
 use super::occupants::is_answer;
-use super::rights::Role;
 use super::{Room, occupants};
 use crate::stanza::answer::{self, Answer, Answered};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
@@ -163,7 +162,7 @@ impl Room {
         let subject = self.subject.as_ref().filter(|_| self.is_readable_by(reader));
         let subject = subject.and_then(|subject| Stanza::parse(&subject.stanza).ok());
         let subject = subject.and_then(|stanza| stanza.text_of("subject")).unwrap_or_default();
-        let occupants = self.occupants.iter().filter(|occupant| occupant.role > Role::None).count();
+        let occupants = self.occupants.len();
         let mut fields = vec![
             ("muc#roomconfig_roomname", config.name.clone()),
             ("muc#roominfo_description", config.description.clone()),

@@ -4,6 +4,7 @@
 
 mod alone;
 mod answers;
+mod costs;
 mod hosts;
 mod moving;
 mod orders;
@@ -57,6 +58,8 @@ pub(crate) struct Scene {
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
     pub(crate) loses_forwards: bool,
+    /// The same for those to this entity.
+    pub(crate) is_deaf: Option<Key>,
     /// An entity that gets no relayed stanzas, and those that it has not got.
     pub(crate) cut_off: Option<(Key, Vec<Stanza>)>,
     /// If set, events for nodes of services wait here.
@@ -109,6 +112,7 @@ impl Scene {
             unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
+            is_deaf: None,
             cut_off: None,
             delayed: None,
             refuses: None,
@@ -386,7 +390,8 @@ impl Scene {
 
     fn deliver(&mut self, key: &Key, sent: Sent) {
         match sent {
-            Sent::Event(_, Event::Forward(_)) if self.loses_forwards => {}
+            Sent::Event(to, Event::Forward(_))
+                if self.loses_forwards || self.is_deaf.as_ref() == Some(&to) => {}
             Sent::Event(to, Event::Relay(stanza)) if self.cut_off.as_ref().is_some_and(|it| it.0 == to) => {
                 self.cut_off.iter_mut().for_each(|(_, lost)| lost.push(stanza.clone()));
             }

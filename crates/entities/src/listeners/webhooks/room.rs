@@ -60,13 +60,14 @@ impl InRoom<'_, OfRoom> {
     /// The members and subscribers who are not in the room, in portions. Somebody who was only invited is no member yet:
     /// otherwise anybody could cause events about anybody.
     fn absent_members(&self, author: &BareJid) -> Vec<Vec<String>> {
-        let mut seen: HashSet<BareJid> = self.occupants().clients().map(|client| client.to_bare()).collect();
+        let mut seen = HashSet::new();
         let ranks = [Affiliation::Owner, Affiliation::Admin, Affiliation::Member];
         let members = ranks.into_iter().flat_map(|rank| self.affiliations().list(rank));
         let members = members.filter(|(_, it)| !it.is_invited).map(|(person, _)| person);
         let (mut portions, mut bytes) = (Vec::<Vec<String>>::new(), 0);
         for person in members.chain(self.subscribers().all().keys()) {
-            if person.local().is_none() || person == author || !seen.insert(person.clone()) {
+            let is_there = self.occupants().clients().of(person).next().is_some();
+            if person.local().is_none() || person == author || is_there || !seen.insert(person) {
                 continue;
             }
             bytes += person.as_str().len();

@@ -6,7 +6,7 @@ use crate::webhooks::{Change, Event, webhook_of};
 use stentor_engine::{Effects, Key, Now};
 
 /// Events of one source that no queue has confirmed. They pile up only while the member of a queue is away.
-pub(crate) const EVENTS_MAX: u16 = 10_000;
+const EVENTS_MAX: u16 = 10_000;
 /// Their size in bytes.
 const EVENT_BYTES_MAX: u32 = 32 * 1024 * 1024;
 

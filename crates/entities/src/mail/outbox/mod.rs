@@ -4,14 +4,12 @@ mod events;
 mod limits;
 mod sending;
 
-pub(crate) use events::EVENTS_MAX;
-
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};
 use super::{Mail, Mark};
 use crate::{Hosts, Responsible, webhooks};
 use core::ops::RangeInclusive;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{Confirm, Effects, Event, Forward, ForwardName, Key};
 use stentor_engine::{LogId, Now, Outcome, Planted, StreamId};
 use stentor_xmpp::{Condition, Jid, Stanza, StanzaError};
@@ -26,12 +24,17 @@ const OFFER_AFTER: u64 = 60_000;
 const DELAYED_AFTER: u64 = 10_000;
 /// Milliseconds after a repeat in which reports of a gap are ignored. They were sent before the repeat arrived.
 const GAP_PAUSE: u64 = 1_000;
+/// Entries that are searched for the last one to a recipient. If that is not enough, the outbox gets an index.
+const SEARCHED_MAX: usize = 256;
 
 /// Unconfirmed messages, by their position in the log.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     /// In boxes, because an empty map keeps room for eleven values.
     unsettled: BTreeMap<LogId, Box<Unsettled>>,
+    /// The same by recipient, only in a large outbox.
+    #[expect(clippy::box_collection, reason = "each account has an outbox, and hardly any an index")]
+    index: Option<Box<BTreeSet<(Key, LogId)>>>,
     /// The size of their stanzas in bytes, without events and those for other servers.
     bytes: usize,
     /// How many of them are events for webhooks, and their size in bytes.
@@ -117,6 +120,9 @@ impl Outbox {
             }
             _ => self.bytes += entry.letter.stanza.size(),
         }
+        if let Some(index) = &mut self.index {
+            index.insert((entry.target.clone(), id));
+        }
         self.unsettled.insert(id, Box::new(entry));
     }
 
@@ -131,6 +137,7 @@ impl Outbox {
             _ => self.bytes -= entry.letter.stanza.size(),
         }
         self.refused -= usize::from(entry.refused.is_some());
+        self.index.take_if(|index| index.remove(&(entry.target.clone(), id)) && index.is_empty());
         Some(entry)
     }
 
@@ -141,8 +148,16 @@ impl Outbox {
     }
 
     /// The last unconfirmed message to this recipient.
-    fn last_to(&self, target: &Key) -> Option<LogId> {
-        self.unsettled.iter().rev().find(|(_, entry)| entry.target == *target).map(|(id, _)| *id)
+    fn last_to(&mut self, target: &Key) -> Option<LogId> {
+        if self.index.is_none() {
+            let found = self.unsettled.iter().rev().take(SEARCHED_MAX).find(|(_, it)| it.target == *target);
+            if found.is_some() || self.unsettled.len() <= SEARCHED_MAX {
+                return found.map(|(id, _)| *id);
+            }
+        }
+        let all = || Box::new(self.unsettled.iter().map(|(id, it)| (it.target.clone(), *id)).collect());
+        let last = self.index.get_or_insert_with(all).range(..=(target.clone(), LogId::END)).next_back();
+        last.filter(|(to, _)| to == target).map(|(_, id)| *id)
     }
 }
 
@@ -251,35 +266,14 @@ impl Mail {
         self.send(now, target, Letter::own(stanza), effects);
     }
 
-    /// The same for many messages. It searches the outbox once, and not for each message.
+    /// The same for many messages.
     pub(crate) fn post_all(&mut self, now: Now, stanzas: Vec<(Key, Stanza)>, effects: &mut Effects) {
-        let unsettled = self.outbox.unsettled.iter();
-        let mut last: HashMap<Key, LogId> =
-            unsettled.map(|(id, entry)| (entry.target.clone(), *id)).collect();
-        let is_named = self.names_previous();
-        for (target, stanza) in stanzas {
-            let previous = last.get(&target).copied().filter(|_| is_named);
-            let letter = Letter::own(stanza);
-            let id = self.send_after(now, target.clone(), letter, previous, effects);
-            last.insert(target, id);
-        }
+        stanzas.into_iter().for_each(|(target, stanza)| self.post(now, target, stanza, effects));
     }
 
     /// Appends a stanza to the log, which is also the outbox, and forwards it after that write. Returns its log id.
     pub(crate) fn send(&mut self, now: Now, target: Key, letter: Letter, effects: &mut Effects) -> LogId {
         let previous = self.outbox.last_to(&target).filter(|_| self.names_previous());
-        self.send_after(now, target, letter, previous, effects)
-    }
-
-    /// Sends a message behind `previous`, the last unconfirmed one to the same recipient.
-    fn send_after(
-        &mut self,
-        now: Now,
-        target: Key,
-        letter: Letter,
-        previous: Option<LogId>,
-        effects: &mut Effects,
-    ) -> LogId {
         if let Some(mark) = letter.mark {
             self.accepted.add(now.unix, mark);
         }

@@ -9,6 +9,8 @@ use stentor_xmpp::{BareJid, IqType, Kind, Stanza, ns};
 
 /// Starts an escaped byte. Two hexadecimal digits follow.
 const ESCAPE: char = '=';
+/// Stands between a node and the number of its relay. No node's address has it.
+const RELAY: char = '+';
 
 /// The address of a node. `None` if the name is empty, or too long for an address.
 pub(crate) fn of(service: &BareJid, name: &str) -> Option<BareJid> {
@@ -26,6 +28,16 @@ pub(crate) fn of(service: &BareJid, name: &str) -> Option<BareJid> {
 pub(crate) fn name_of(address: &BareJid) -> Option<Box<str>> {
     let local = address.local().filter(|local| local.is_ascii())?;
     unescaped(local).map(Into::into)
+}
+
+/// The address of a node's relay. `None` if it would be too long.
+pub(crate) fn relay(node: &BareJid, number: u16) -> Option<BareJid> {
+    BareJid::new(Some(&format!("{}{RELAY}{number:03}", node.local()?)), node.domain()).ok()
+}
+
+/// The node of the relay with this address. `None` for other addresses.
+pub(crate) fn node_of_relay(address: &BareJid) -> Option<BareJid> {
+    BareJid::new(Some(address.local()?.split_once(RELAY)?.0), address.domain()).ok()
 }
 
 /// Replaces [`ESCAPE`] and two hexadecimal digits by the byte that they stand for. `None` if the digits are missing, or the

@@ -4,10 +4,14 @@ use super::ServiceNode;
 use super::requests::Request;
 use crate::pubsub::model::{Access, Affiliation, Node, Refusal, changes};
 use crate::stanza::answer::{Answer, Answered};
+use crate::stanza::xep_0059_paging::{self as paging, Page};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
-use stentor_xml::Node as Xml;
-use stentor_xmpp::{BareJid, Jid};
+use stentor_xml::{Element, ElementBuilder, Node as Xml};
+use stentor_xmpp::{BareJid, Jid, ns};
+
+/// Subscribers in one answer.
+const LISTED_MAX: usize = 10_000;
 
 impl ServiceNode {
     /// The people with an affiliation (8.9.1).
@@ -16,11 +20,27 @@ impl ServiceNode {
         Answer::With(changes::list(&self.name, "affiliation", named))
     }
 
-    /// The subscribers (8.8.1), without pending ones.
-    pub(super) fn subscriptions(&self) -> Answer {
+    /// The subscribers (8.8.1), without pending ones. A list that is too long for one answer has pages (XEP-0059).
+    pub(super) fn subscriptions(&self, request: &Request<'_>) -> Answered {
         let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
-        let approved = approved.map(|(jid, subscription)| (jid.as_str(), subscription.state()));
-        Answer::With(changes::list(&self.name, "subscription", approved))
+        let mut all: Vec<&str> = approved.map(|(jid, _)| jid.as_str()).collect();
+        let (count, mut set) = (all.len(), None);
+        if count > LISTED_MAX {
+            let wanted = request.payload.child("set", ns::RESULT_SETS);
+            let page = Page::parse(wanted, LISTED_MAX, |jid| Ok(jid.to_owned()))?;
+            all.retain(|jid| page.after.as_deref().is_none_or(|after| *jid > after));
+            all.retain(|jid| page.before.as_deref().is_none_or(|before| *jid < before));
+            all.sort();
+            all.drain(..if page.is_backward { all.len().saturating_sub(page.max) } else { 0 });
+            all.truncate(page.max);
+            let edges = all.first().zip(all.last()).map(|(first, last)| ((*first).into(), (*last).into()));
+            set = Some(paging::set(edges, Some(count)));
+        }
+        let list = changes::list(&self.name, "subscription", all.into_iter().map(|jid| (jid, "subscribed")));
+        let parts = list.root().children().chain(set.as_ref().map(Element::root));
+        Ok(Answer::With(
+            parts.fold(ElementBuilder::new("pubsub", ns::PUBSUB_OWNER), ElementBuilder::child).build(),
+        ))
     }
 
     /// Gives people affiliations, or takes them away (8.9.2).
@@ -97,7 +117,11 @@ impl ServiceNode {
         for (jid, state) in changes {
             let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
             let is_outcast = self.node.affiliation(jid.bare()) == Some(Affiliation::Outcast);
-            let has_room = self.subscribers.check_room(&jid).inspect_err(|full| limit = Some(*full)).is_ok();
+            let has_room = self
+                .subscribers
+                .check_room(&self.hosts, &jid)
+                .inspect_err(|full| limit = Some(*full))
+                .is_ok();
             match state {
                 "subscribed" if before == Some("subscribed") => {}
                 "subscribed" if has_room && !is_outcast => self.decide(request.now, &jid, true, effects),

@@ -26,7 +26,7 @@ impl ServiceNode {
         let Some(from) = stanza.from().filter(|_| stanza.presence_type() == PresenceType::Available) else {
             return;
         };
-        let takes = |jid: &Jid| self.subscribers.get(jid).is_some_and(|it| it.is_approved && it.delivers);
+        let takes = |jid: &Jid| self.subscribers.get(jid).is_some_and(|it| it.is_notified());
         if self.node.config.sends_last_on_presence() && (takes(from) || takes(&from.to_bare().to_jid())) {
             self.send_last(from, effects);
         }

@@ -2,15 +2,14 @@
 
 use super::expiry::DUE;
 use super::items::{Head, Items};
-use super::subscribers::{SUBSCRIBERS_MAX, Subscribers};
 use super::{NODE, SUBSCRIBERS, ServiceNode};
 use crate::mail::entry::{Entry, Way};
-use crate::mail::{EVENTS_MAX, Letter, SEEN};
+use crate::mail::{Letter, SEEN};
 use crate::pubsub::model::item::{self, ITEMS, Item};
 use crate::pubsub::model::options::ITEMS_MAX;
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
 use crate::stanza::xep_0004_forms::Submitted;
-use crate::stored;
+use crate::stored::{self, ROWS_MAX};
 use crate::transfer::{IMPORTED, Imported, Importer};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, Now, Query, Record, Rows};
@@ -18,8 +17,6 @@ use stentor_xmpp::BareJid;
 
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
-/// Log entries that are read. One publication may exceed the limit.
-const LOG_READ: u32 = OUTBOX_MAX as u32 + 2 * SUBSCRIBERS_MAX as u32 + EVENTS_MAX as u32;
 /// Senders whose mail is remembered.
 const SEEN_READ: u32 = 20_000;
 
@@ -56,10 +53,10 @@ pub(super) fn queries() -> Vec<Query> {
     vec![
         all(NODE, 4),
         all(ITEMS, ITEMS_MAX),
-        all(SUBSCRIBERS, SUBSCRIBERS_MAX as u32),
+        all(SUBSCRIBERS, ROWS_MAX),
         all(SEEN, SEEN_READ),
         Query::Tail,
-        Query::LogAfter { after: LogId(0), limit: LOG_READ },
+        Query::LogAfter { after: LogId(0), limit: ROWS_MAX },
     ]
 }
 
@@ -93,7 +90,7 @@ impl ServiceNode {
             self.items.insert(position, head);
         }
         self.node.recount(self.items.len(), self.items.bytes(), self.items.last_place());
-        self.subscribers = Subscribers::recover(&subscribers, &self.hosts);
+        self.subscribers.recover(&subscribers, &self.hosts);
         self.mail.recover_all_seen(&seen, &self.hosts);
         for row in log {
             let Ok(Entry { at, way: Way::Out(_), stanza, .. }) = Entry::parse(&row.value) else { continue };
@@ -101,6 +98,7 @@ impl ServiceNode {
             self.mail.recover_sent(row.id, at, letter, &self.hosts);
         }
         self.remove_refused(now, effects);
+        self.tell_relays(now, effects);
         self.mail.repeat(now, None, effects);
         self.expire(now, effects);
         Some(())

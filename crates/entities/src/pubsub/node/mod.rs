@@ -3,7 +3,8 @@
 //!
 //! [`super::model`] has the rules for all nodes. Each item and each subscription is a record. [`items`] and
 //! [`subscribers`] keep in memory what each publication needs. Notifications that must not be lost are sent by
-//! [`Mail`], in the same write as the item. Others are sent after that write.
+//! [`Mail`], in the same write as the item. Others are sent after that write. In a large node, most subscribers get
+//! theirs from a [`relay`].
 //!
 //! Not here: collections (XEP-0248), several subscriptions of one address, delivery by presence, digests, and message
 //! bodies made of payloads.
@@ -22,6 +23,7 @@ mod publish;
 mod rates;
 mod read;
 mod relation;
+mod relay;
 mod repeats;
 mod requests;
 mod submitted;
@@ -52,6 +54,7 @@ use subscribers::Subscribers;
 
 pub(crate) use load::defaults;
 pub(crate) use people::People;
+pub(crate) use relay::Relay;
 pub(crate) use subscribers::default_options;
 pub(crate) use transfer::EXPORTED;
 
@@ -113,7 +116,7 @@ impl Entity for ServiceNode {
             receipts: None,
             node: Node::new(defaults()),
             items: Items::default(),
-            subscribers: Subscribers::default(),
+            subscribers: Subscribers::of_node(key.jid()),
             mail: Mail::new(key.clone(), hosts.planted),
             rates: Rates::default(),
             signals: Signals::default(),
@@ -163,6 +166,7 @@ impl Entity for ServiceNode {
                     Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
                     Some(Special::Portion(portion)) => {
                         let reply = answer(self, now, &it, &portion, effects);
+                        self.tell_relays(now, effects);
                         return effects.reply(ask, reply);
                     }
                     _ => Reply::NotFound,
@@ -172,6 +176,7 @@ impl Entity for ServiceNode {
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
             _ => {}
         }
+        self.tell_relays(now, effects);
         self.watch_use(expired, effects);
     }
 

@@ -2,12 +2,12 @@
 //! its service.
 
 use super::load::OUTBOX_MAX;
-use super::subscribers::Subscription;
+use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
 use crate::protocol::Internal;
-use crate::protocol::nodes::{self, Listed, Part, People, Person};
-use crate::pubsub::model::{Access, Refusal, event};
+use crate::protocol::nodes::{self, Listed, Part, People, Person, Receivers, Spread};
+use crate::pubsub::model::{Access, Refusal, address, event};
 use crate::pubsub::service::parts;
 use std::collections::BTreeMap;
 use stentor_engine::{Confirm, Effects, Event, Key, Now};
@@ -22,9 +22,8 @@ const SETTLE_AFTER: u64 = 2_000;
 /// People in one report to the service.
 const PEOPLE_MAX: usize = 500;
 
-/// The body of the first notification behind a gap.
-const GAP: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
-                   node's items to get them.";
+/// Durable notifications that all relays of a node have under way together. More would delay other people's messages.
+const RELAYED_MAX: usize = 256;
 
 fn outbox() -> UserLimits {
     UserLimits { outbox_max: OUTBOX_MAX, outbox_bytes_max: OUTBOX_BYTES_MAX, ..UserLimits::default() }
@@ -33,7 +32,8 @@ fn outbox() -> UserLimits {
 impl ServiceNode {
     /// Checks that there is room for the notifications of one more item.
     pub(super) fn check_outbox(&self) -> Result<(), Refusal> {
-        let is_behind = self.node.config.is_durable() && self.mail.is_full(&outbox(), &self.key);
+        let has_mail = self.node.config.is_durable() || self.subscribers.has_relays();
+        let is_behind = has_mail && self.mail.is_full(&outbox(), &self.key);
         if is_behind { Err(Refusal::Behind(OUTBOX_MAX, OUTBOX_BYTES_MAX)) } else { Ok(()) }
     }
 
@@ -53,12 +53,12 @@ impl ServiceNode {
 
     /// Notifies all subscribers who want notifications.
     pub(super) fn notify(&mut self, now: Now, event: &Element, effects: &mut Effects) {
-        self.tell(now, event, |subscription| subscription.is_approved && subscription.delivers, effects);
+        self.tell(now, event, false, effects);
     }
 
     /// Notifies all subscribers.
     pub(super) fn notify_all(&mut self, now: Now, event: &Element, effects: &mut Effects) {
-        self.tell(now, event, |_| true, effects);
+        self.tell(now, event, true, effects);
     }
 
     /// A notification without a recipient.
@@ -81,18 +81,19 @@ impl ServiceNode {
         format!("{}{:x}-{:x}", event::id_start(&self.name), now.unix, self.events)
     }
 
-    fn tell(&mut self, now: Now, event: &Element, is_for: fn(&Subscription) -> bool, effects: &mut Effects) {
+    fn tell(&mut self, now: Now, event: &Element, is_for_all: bool, effects: &mut Effects) {
         if self.subscribers.len() == 0 {
             return;
         }
         let (is_durable, outbox) = (self.node.config.is_durable(), outbox());
         let stanza = self.notification(now, event);
         // The publisher also gets an answer.
-        effects.make_room(self.subscribers.len() + 1);
+        effects.make_room(self.subscribers.direct().len() + 1);
         let (mut kept, mut gaps) = (Vec::new(), Vec::new());
-        for (jid, subscription) in self.subscribers.iter().filter(|(_, subscription)| is_for(subscription)) {
+        for (jid, subscription) in self.subscribers.direct().filter(|(_, it)| is_for_all || it.is_notified())
+        {
             let Some(target) = subscription.key.clone() else { continue };
-            let mut stanza = stanza.clone().with_to(jid.clone());
+            let stanza = stanza.clone().with_to(jid.clone());
             if !is_durable {
                 effects.send(target, Event::Relay(stanza));
                 continue;
@@ -103,16 +104,38 @@ impl ServiceNode {
             if is_remote && is_left_out != subscription.has_gap {
                 gaps.push((jid.clone(), is_left_out));
             }
-            if subscription.has_gap {
-                stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(GAP).build());
-            }
             if !is_left_out {
-                kept.push((target, stanza));
+                kept.push((target, with_gap_notice(stanza, subscription)));
             }
         }
         gaps.iter().for_each(|(jid, has_gap)| self.subscribers.set_gap(jid, *has_gap, effects));
-        if !kept.is_empty() {
-            self.mail.post_all(now, kept, effects);
+        self.mail.post_all(now, kept, effects);
+        if self.subscribers.has_relays() {
+            self.tell_relays(now, effects);
+            let relays: Vec<u16> = self.subscribers.relays().collect();
+            let window = RELAYED_MAX.div_ceil(relays.len()) as u16;
+            let stanza = stanza.with(&Spread { is_for_all, window }.to_element());
+            relays.into_iter().for_each(|relay| self.post_to_relay(now, relay, stanza.clone(), effects));
+        }
+    }
+
+    /// Sends the relays the changes of their subscriptions. Call it before a notification, and after each event.
+    pub(super) fn tell_relays(&mut self, now: Now, effects: &mut Effects) {
+        for (relay, Receivers { is_cleared, all }) in self.subscribers.take_changes() {
+            let changes =
+                all.chunks(PEOPLE_MAX).map(|all| Receivers { is_cleared: false, all: all.to_vec() });
+            for changes in
+                is_cleared.then(|| Receivers { is_cleared, all: Vec::new() }).into_iter().chain(changes)
+            {
+                self.post_to_relay(now, relay, changes.to_message(self.key.jid(), &self.service), effects);
+            }
+        }
+    }
+
+    fn post_to_relay(&mut self, now: Now, relay: u16, stanza: Stanza, effects: &mut Effects) {
+        if let Some(relay) = address::relay(self.key.jid(), relay) {
+            let stanza = stanza.with_to(relay.to_jid());
+            self.mail.post(now, Key::Node(relay), stanza, effects);
         }
     }
 
@@ -162,9 +185,11 @@ impl ServiceNode {
     /// A notification came back (12.4). A subscriber who does not exist any more loses the subscription at once. Other
     /// errors are counted. An account of this server that has no room for more at the moment stays subscribed.
     pub(super) fn bounced(&mut self, now: Now, to: &Jid, error: &StanzaError, effects: &mut Effects) {
-        let Some(subscription) = self.subscribers.get(to) else { return };
+        if self.subscribers.get(to).is_none() {
+            return;
+        }
         let is_temporary = error.kind == ErrorType::Wait;
-        let is_local = matches!(subscription.key, Some(Key::User(_)));
+        let is_local = matches!(self.hosts.reader_of(to), Some(Key::User(_)));
         if is_temporary && self.node.config.is_durable() {
             self.subscribers.set_gap(to, true, effects);
         }

@@ -39,7 +39,7 @@ impl ServiceNode {
             }
             ("affiliations", true) => Ok(self.affiliations()),
             ("affiliations", false) => self.affiliate(request, effects),
-            ("subscriptions", true) => Ok(self.subscriptions()),
+            ("subscriptions", true) => self.subscriptions(request),
             ("subscriptions", false) => self.manage(request, verb, effects),
             _ => Err(Condition::BadRequest.into()),
         }

@@ -50,7 +50,10 @@ impl ServiceNode {
         if !needs_approval && !self.admit(request, effects)? {
             return Ok(Answer::Itself);
         }
-        self.subscribers.check_room(&jid)?;
+        self.subscribers.check_room(&self.hosts, &jid)?;
+        if self.subscribers.has_relays() {
+            self.check_outbox()?;
+        }
         let subscription = Subscription::new(!needs_approval, options.as_ref())?;
         self.subscribers.put(&self.hosts, &jid, subscription.clone(), effects);
         self.index(request.now, [request.who.clone()], effects);

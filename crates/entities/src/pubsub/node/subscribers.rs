@@ -1,22 +1,31 @@
-//! The subscriptions of a node, with their options (XEP-0060 6.3). Each is a record.
+//! The subscriptions of a node, with their options (XEP-0060 6.3). Each is a record. Those of a
+//! [`relay`](super::relay) have a second one there.
 
 use super::SUBSCRIBERS;
-use crate::pubsub::model::Refusal;
+use crate::protocol::nodes::{Receiver, Receivers};
+use crate::pubsub::model::{Refusal, address};
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, Key, Record};
-use stentor_xml::Element;
-use stentor_xmpp::{BareJid, Jid};
+use stentor_engine::{Effects, FormatLevel, Key, Record};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// Subscriptions of one node.
-pub(super) const SUBSCRIBERS_MAX: usize = 10_000;
+const SUBSCRIBERS_MAX: usize = 100_000;
+/// Those of them that the node notifies itself.
+const DIRECT_MAX: usize = 10_000;
+/// Subscriptions of one relay. A node that notifies as many itself gives further accounts to relays.
+const RELAY_MAX: usize = 1_000;
 /// Subscriptions of one person, each by another client.
 const OF_PERSON_MAX: usize = 200;
 /// Notifications in a row that a subscriber may refuse before the subscription ends (12.4).
 const REFUSED_MAX: u32 = 1_000;
 const OPTIONS: &str = "http://jabber.org/protocol/pubsub#subscribe_options";
+/// The body of the first notification behind a gap.
+const GAP: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
+                   node's items to get them.";
 
 /// A subscription.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,6 +39,9 @@ pub(super) struct Subscription {
     /// True if a durable notification was left out, and the subscriber does not know yet.
     #[serde(default, rename = "gap", skip_serializing_if = "core::ops::Not::not")]
     pub has_gap: bool,
+    /// The relay that notifies the subscriber. It never changes, so that notifications keep their order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    relay: Option<u16>,
     /// The entity that receives the notifications.
     #[serde(skip)]
     pub key: Option<Key>,
@@ -42,11 +54,22 @@ impl Subscription {
     /// A subscription with these options.
     pub(super) fn new(is_approved: bool, options: Option<&Submitted>) -> Result<Self, Refusal> {
         let mut subscription =
-            Self { v: 1, is_approved, delivers: true, has_gap: false, key: None, refused: 0 };
+            Self { v: 1, is_approved, delivers: true, has_gap: false, relay: None, key: None, refused: 0 };
         if let Some(options) = options {
             subscription.submit(options)?;
         }
         Ok(subscription)
+    }
+
+    /// A relay's copy of a subscription.
+    pub(super) fn of(it: &Receiver, had_gap: bool) -> Self {
+        let Receiver { is_approved, delivers, has_gap, .. } = *it;
+        Self { v: 1, is_approved, delivers, has_gap: has_gap || had_gap, relay: None, key: None, refused: 0 }
+    }
+
+    /// True if the subscriber gets items.
+    pub(super) fn is_notified(&self) -> bool {
+        self.is_approved && self.delivers
     }
 
     /// The same subscription with an owner's approval.
@@ -81,63 +104,132 @@ pub(crate) fn default_options() -> Element {
         .map_or_else(|_| forms::write("result", OPTIONS, []), |it| it.to_form("result"))
 }
 
-/// The subscriptions, by the subscribed address.
+/// A durable notification for this subscription. It says so if earlier ones were left out.
+pub(super) fn with_gap_notice(mut stanza: Stanza, subscription: &Subscription) -> Stanza {
+    if subscription.has_gap {
+        stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(GAP).build());
+    }
+    stanza
+}
+
+/// The subscriptions of a node or of a relay, by the subscribed address.
 #[derive(Debug, Default)]
-pub(super) struct Subscribers(BTreeMap<Jid, Subscription>);
+pub(super) struct Subscribers {
+    direct: BTreeMap<Jid, Subscription>,
+    relayed: BTreeMap<Jid, Subscription>,
+    /// The number of subscriptions of each relay that has some.
+    relays: BTreeMap<u16, usize>,
+    /// What the relays do not know yet.
+    changes: BTreeMap<u16, Receivers>,
+    can_have_relays: bool,
+}
 
 impl Subscribers {
+    /// Those of the node with this address.
+    pub(super) fn of_node(node: &BareJid) -> Self {
+        Self { can_have_relays: address::relay(node, 0).is_some(), ..Self::default() }
+    }
+
     /// Restores the subscriptions from their records.
-    pub(super) fn recover(records: &[Record], hosts: &Hosts) -> Self {
-        let read = |record: &Record| {
-            let jid = hosts.subscribers.address(&Jid::parse(&record.key).ok()?);
-            Some((jid, stored::read::<Subscription>(&record.value)?))
-        };
-        let mut all = Self(records.iter().filter_map(read).collect());
-        all.find(hosts);
-        all
+    pub(super) fn recover(&mut self, records: &[Record], hosts: &Hosts) {
+        for record in records {
+            if let Some((jid, it)) = Jid::parse(&record.key).ok().zip(stored::read(&record.value)) {
+                self.insert(hosts, &jid, it);
+            }
+        }
+    }
+
+    fn insert(&mut self, hosts: &Hosts, jid: &Jid, mut it: Subscription) {
+        if let Some(relay) = it.relay {
+            *self.relays.entry(relay).or_default() +=
+                usize::from(self.relayed.insert(jid.clone(), it).is_none());
+        } else {
+            let jid = hosts.subscribers.address(jid);
+            it.key = hosts.reader_of(&jid);
+            self.direct.insert(jid, it);
+        }
     }
 
     /// Finds the entities that receive the notifications.
     pub(super) fn find(&mut self, hosts: &Hosts) {
-        self.0.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.reader_of(jid));
+        self.direct.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.reader_of(jid));
     }
 
     /// All of them.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Jid, &Subscription)> {
-        self.0.iter()
+        self.direct.iter().chain(&self.relayed)
+    }
+
+    /// Those without a relay.
+    pub(super) fn direct(&self) -> impl ExactSizeIterator<Item = (&Jid, &Subscription)> {
+        self.direct.iter()
+    }
+
+    /// The relays that have subscriptions.
+    pub(super) fn relays(&self) -> impl Iterator<Item = u16> {
+        self.relays.keys().copied()
+    }
+
+    /// True if there is such a relay.
+    pub(super) fn has_relays(&self) -> bool {
+        !self.relays.is_empty()
+    }
+
+    /// The changes since the last call, by relay.
+    pub(super) fn take_changes(&mut self) -> BTreeMap<u16, Receivers> {
+        std::mem::take(&mut self.changes)
+    }
+
+    fn tell_relay(&mut self, jid: &Jid, it: &Subscription, has_ended: bool) {
+        let Subscription { is_approved, delivers, has_gap, relay: Some(relay), .. } = *it else { return };
+        let change = Receiver { jid: jid.clone(), has_ended, is_approved, delivers, has_gap };
+        self.changes.entry(relay).or_default().all.push(change);
     }
 
     /// The number of subscriptions.
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.direct.len() + self.relayed.len()
     }
 
     /// The subscription of an address.
     pub(super) fn get(&self, jid: &Jid) -> Option<&Subscription> {
-        self.0.get(jid)
+        self.direct.get(jid).or_else(|| self.relayed.get(jid))
     }
 
     /// The subscriptions of a person.
     pub(super) fn of(&self, who: &BareJid) -> impl Iterator<Item = (&Jid, &Subscription)> {
         // Addresses sort by their text, so those of one person are adjacent, and the bare one comes first.
-        let start = who.to_jid();
-        self.0
-            .range(start..)
-            .take_while(move |(jid, _)| jid.as_str().starts_with(who.as_str()))
-            .filter(move |(jid, _)| jid.bare() == who.as_str())
+        [&self.direct, &self.relayed].into_iter().flat_map(move |all| {
+            all.range(who.to_jid()..)
+                .take_while(move |(jid, _)| jid.as_str().starts_with(who.as_str()))
+                .filter(move |(jid, _)| jid.bare() == who.as_str())
+        })
     }
 
     /// The subscribers. A person with several subscriptions is listed several times.
     pub(super) fn people(&self) -> impl Iterator<Item = BareJid> {
-        self.0.keys().map(Jid::to_bare)
+        self.iter().map(|(jid, _)| jid.to_bare())
+    }
+
+    /// The relay for a new subscription, if it gets one: the first with room, and without another of this person.
+    fn relay_for(&self, hosts: &Hosts, jid: &Jid) -> Option<u16> {
+        let is_due = self.can_have_relays && self.direct.len() >= RELAY_MAX && hosts.level >= FormatLevel::V3;
+        if !is_due || !matches!(hosts.entity_of(jid), Some(Key::User(_))) {
+            return None;
+        }
+        let own: Vec<u16> = self.of(&jid.to_bare()).filter_map(|(_, it)| it.relay).collect();
+        (0..=u16::MAX)
+            .find(|it| self.relays.get(it).is_none_or(|count| *count < RELAY_MAX) && !own.contains(it))
     }
 
     /// Checks that this address has a subscription, or that there is room for one.
-    pub(super) fn check_room(&self, jid: &Jid) -> Result<(), Refusal> {
-        if self.0.contains_key(jid) {
+    pub(super) fn check_room(&self, hosts: &Hosts, jid: &Jid) -> Result<(), Refusal> {
+        if self.get(jid).is_some() {
             Ok(())
-        } else if self.0.len() >= SUBSCRIBERS_MAX {
+        } else if self.len() >= SUBSCRIBERS_MAX {
             Err(Refusal::TooManySubscriptions("This node", SUBSCRIBERS_MAX))
+        } else if self.direct.len() >= DIRECT_MAX && self.relay_for(hosts, jid).is_none() {
+            Err(Refusal::TooManySubscriptions("This node", DIRECT_MAX))
         } else if self.of(&jid.to_bare()).count() >= OF_PERSON_MAX {
             Err(Refusal::TooManySubscriptions("At one node, an account", OF_PERSON_MAX))
         } else {
@@ -145,41 +237,52 @@ impl Subscribers {
         }
     }
 
-    /// Stores whether a subscriber has missed a notification without knowing it.
+    /// Stores whether a subscriber has missed a notification without knowing it. A relay stores that for its own.
     pub(super) fn set_gap(&mut self, jid: &Jid, has_gap: bool, effects: &mut Effects) {
-        if let Some(subscription) = self.0.get_mut(jid).filter(|it| it.has_gap != has_gap) {
+        if let Some(subscription) = self.direct.get_mut(jid).filter(|it| it.has_gap != has_gap) {
             subscription.has_gap = has_gap;
             effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
+        } else if let Some(subscription) = self.relayed.get(jid).filter(|_| has_gap).cloned() {
+            self.tell_relay(jid, &Subscription { has_gap, ..subscription }, false);
         }
     }
 
     /// Sets a subscription, and stores it.
-    pub(super) fn put(&mut self, hosts: &Hosts, jid: &Jid, given: Subscription, effects: &mut Effects) {
+    pub(super) fn put(&mut self, hosts: &Hosts, jid: &Jid, mut given: Subscription, effects: &mut Effects) {
+        given.relay = self.get(jid).map_or_else(|| self.relay_for(hosts, jid), |known| known.relay);
         effects.put(SUBSCRIBERS, jid.as_str(), stored::write_sorted(&given));
-        let jid = hosts.subscribers.address(jid);
-        let key = hosts.reader_of(&jid);
-        self.0.insert(jid, Subscription { key, ..given });
+        self.tell_relay(jid, &given, false);
+        self.insert(hosts, jid, given);
     }
 
     /// Ends a subscription.
     pub(super) fn remove(&mut self, jid: &Jid, effects: &mut Effects) -> Option<Subscription> {
-        let removed = self.0.remove(jid)?;
+        let removed = self.direct.remove(jid).or_else(|| self.relayed.remove(jid))?;
         effects.delete(SUBSCRIBERS, jid.as_str());
+        self.tell_relay(jid, &removed, true);
+        if let Some(count) = removed.relay.and_then(|relay| self.relays.get_mut(&relay)) {
+            *count -= 1;
+            self.relays.retain(|_, count| *count > 0);
+        }
         Some(removed)
     }
 
-    /// Ends all of them.
+    /// Ends all of them, behind the notifications that are under way.
     pub(super) fn clear(&mut self, effects: &mut Effects) {
-        for jid in std::mem::take(&mut self.0).into_keys() {
+        for (jid, _) in std::mem::take(&mut self.direct).into_iter().chain(std::mem::take(&mut self.relayed))
+        {
             effects.delete(SUBSCRIBERS, jid.as_str());
+        }
+        for relay in std::mem::take(&mut self.relays).into_keys() {
+            self.changes.insert(relay, Receivers { is_cleared: true, all: Vec::new() });
         }
     }
 
     /// Counts a notification that arrived or was refused. Returns whether the subscription must end, because too many
     /// were refused in a row.
     pub(super) fn note(&mut self, jid: &Jid, has_arrived: bool) -> bool {
-        let Some(subscription) = self.0.get_mut(jid) else { return false };
-        subscription.refused = if has_arrived { 0 } else { subscription.refused + 1 };
-        subscription.refused >= REFUSED_MAX
+        let Some(it) = self.direct.get_mut(jid).or_else(|| self.relayed.get_mut(jid)) else { return false };
+        it.refused = if has_arrived { 0 } else { it.refused + 1 };
+        it.refused >= REFUSED_MAX
     }
 }

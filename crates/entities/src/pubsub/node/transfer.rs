@@ -59,7 +59,7 @@ impl Importer for ServiceNode {
             }
             Piece::Subscription { jid, is_pending, is_paused, .. } => {
                 let jid = Jid::parse(jid).map_err(invalid_address)?;
-                self.subscribers.check_room(&jid).map_err(in_words)?;
+                self.subscribers.check_room(&self.hosts, &jid).map_err(in_words)?;
                 let mut subscription = Subscription::new(!is_pending, None).map_err(in_words)?;
                 subscription.delivers = !is_paused;
                 self.subscribers.put(&self.hosts, &jid, subscription, effects);

@@ -9,7 +9,9 @@ use stentor_xmpp::{Condition, StanzaError};
 use subtle::ConstantTimeEq;
 
 /// Occupants of a room that has no limit of its own.
-pub(crate) const OCCUPANTS_MAX: usize = 10_000;
+const OCCUPANTS_MAX: usize = 100_000;
+/// Occupants that a room shows at most, whatever its configuration.
+pub(crate) const SHOWN_LIMIT: usize = 10_000;
 /// The most messages that a room shows to somebody who enters.
 pub(crate) const HISTORY_MAX: usize = 200;
 /// The default number of occupants that a room shows to the others, besides moderators.
@@ -167,7 +169,7 @@ const FIELDS: &[(&str, &str, Value)] = &[
     (
         "{urn:stentor:room-config:0}presencemax",
         "Occupants whom others see in a large room, beside moderators; 0: all",
-        Value::Number(|config| &mut config.shown_max, OCCUPANTS_MAX),
+        Value::Number(|config| &mut config.shown_max, SHOWN_LIMIT),
     ),
     (
         "muc#roomconfig_getmemberlist",

@@ -11,7 +11,7 @@ mod stage;
 mod transfer;
 
 pub use config::OWN_FIELDS;
-pub(super) use config::{Config, HISTORY_MAX, OCCUPANTS_MAX, Senders};
+pub(super) use config::{Config, HISTORY_MAX, SHOWN_LIMIT, Senders};
 pub(super) use defaults::changed;
 pub use defaults::room_defaults;
 pub(crate) use export::EXPORTED;

@@ -109,7 +109,7 @@ impl Room {
     }
 
     fn clients_of(&self, person: &BareJid) -> Vec<FullJid> {
-        self.occupants.clients().filter(|client| client.bare() == person.as_str()).cloned().collect()
+        self.occupants.clients().of(person).collect()
     }
 
     /// Replaces the person's messages in a portion by tombstones, and removes him from the room.

@@ -8,10 +8,10 @@ use crate::protocol::stay::Signal;
 use crate::protocol::{Internal, rooms::Follows};
 use crate::room::{Due, Fact, Room};
 use crate::transfer::append_entry;
-use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{Effects, Event, Key, LogId, LogRow, Now, Query, Rows};
+use std::collections::VecDeque;
+use stentor_engine::{Effects, LogId, LogRow, Now, Query, Rows};
 use stentor_transfer::Message;
-use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
+use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// Log entries that are read at once when the room is loaded.
 pub(crate) const LOG_READ: u32 = 300;
@@ -84,19 +84,11 @@ impl Room {
         let mut stanza = said.stanza.clone();
         Signal::Said { after: &self.ids.text(said.after), id: Some(&self.ids.text(said.id)) }
             .add_to(&mut stanza);
-        let mut domains: BTreeMap<Key, Vec<FullJid>> = BTreeMap::new();
-        for client in self.occupants.clients() {
-            let to = client.to_jid();
-            match self.hosts.entity_of(&to) {
-                Some(domain @ Key::Domain(_)) => domains.entry(domain).or_default().push(client.clone()),
-                Some(account) => {
-                    stanza.set_to(Some(to));
-                    effects.send(account, Event::Relay(stanza.clone()));
-                }
-                None => {}
-            }
+        for clients in self.occupants.clients().by_domain().filter(|it| self.server_of(it).is_none()) {
+            self.hosts.broadcast(&stanza, clients, &[], effects);
         }
-        for (domain, clients) in domains {
+        for domain in self.foreign_domains() {
+            let clients = self.occupants.clients().at(domain.jid().domain()).collect();
             self.send_to_domain(&domain, clients, said, effects);
         }
     }

@@ -4,6 +4,7 @@
 //! So all occupants see the same list at any time.
 
 use super::presence::Notice;
+use crate::room::lifecycle::SHOWN_LIMIT;
 use crate::room::rights::Role;
 use crate::room::{Room, Timer};
 use stentor_engine::Effects;
@@ -35,8 +36,8 @@ impl Room {
 
     /// True if the room can show one more occupant who is not a moderator.
     fn has_place(&self) -> bool {
-        let most = self.config.shown_max;
-        most == 0 || self.occupants.len() < most || self.occupants.shown() < most
+        let most = if self.config.shown_max == 0 { SHOWN_LIMIT } else { self.config.shown_max };
+        self.occupants.len() < most || self.occupants.shown() < most
     }
 
     /// The configuration has changed who is shown, or who has voice.

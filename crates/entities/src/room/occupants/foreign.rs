@@ -24,6 +24,16 @@ impl Room {
         matches!(self.hosts.entity_of(&client.to_jid()), Some(Key::Domain(_)))
     }
 
+    /// The entity of these clients of one domain, if that is another server or a component.
+    pub(crate) fn server_of(&self, clients: &[Jid]) -> Option<Key> {
+        self.hosts.entity_of(clients.first()?).filter(|key| matches!(key, Key::Domain(_)))
+    }
+
+    /// The entities of the other servers and components that have occupants.
+    pub(crate) fn foreign_domains(&self) -> Vec<Key> {
+        self.occupants.clients().by_domain().filter_map(|clients| self.server_of(clients)).collect()
+    }
+
     /// Remembers that this client has sent something.
     pub(crate) fn hear(&mut self, from: Option<&Jid>, effects: &mut Effects) {
         let client = from.and_then(Jid::to_full).filter(|from| self.is_foreign(from));
@@ -43,11 +53,9 @@ impl Room {
     pub(crate) fn look_at_foreign(&mut self, effects: &mut Effects) {
         self.foreign.is_timed = false;
         let heard = std::mem::take(&mut self.foreign.heard);
-        let foreign: Vec<FullJid> =
-            self.occupants.clients().filter(|client| self.is_foreign(client)).cloned().collect();
-        for client in foreign.iter().filter(|client| !heard.contains(*client)) {
-            self.try_foreign(client, effects);
-        }
+        let foreign = self.foreign_domains();
+        let clients = foreign.iter().flat_map(|domain| self.occupants.clients().at(domain.jid().domain()));
+        clients.filter(|client| !heard.contains(client)).for_each(|it| self.try_foreign(&it, effects));
         if !foreign.is_empty() {
             self.look_after_foreign(effects);
         }

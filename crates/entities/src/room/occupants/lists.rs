@@ -173,8 +173,8 @@ impl Room {
         let sees_addresses = self.sees_addresses(self.role_of(&list.client, &list.address));
         let (mut count, mut bytes, mut last) = (0, 0, None);
         let before = list.last.take();
-        let others = self.occupants.after(before.as_deref());
-        for other in others.filter(|other| other.is_shown && other.address != list.address) {
+        let others = self.occupants.shown_after(before.as_deref());
+        for other in others.filter(|other| other.address != list.address) {
             if count >= PORTION || bytes >= PORTION_BYTES {
                 list.last = last.map(Into::into);
                 return true;

@@ -2,6 +2,7 @@
 
 mod admission;
 mod changes;
+mod clients;
 mod crowd;
 mod entering;
 mod foreign;

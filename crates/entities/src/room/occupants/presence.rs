@@ -8,7 +8,7 @@ use crate::room::rights::Role;
 use crate::stanza::xep_0045_status::with_codes;
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{FullJid, PresenceType, Stanza, ns};
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, ns};
 
 /// Additional information in an occupant's presence.
 #[derive(Clone, Copy, Debug, Default)]
@@ -129,21 +129,28 @@ impl Room {
         if !occupant.is_shown {
             return;
         }
-        for sees_address in [true, false] {
-            let stanza = self.presence_of(occupant, notice, sees_address, false);
-            let others = self.occupants.iter().filter(|other| other.address != occupant.address);
-            for other in others.filter(|other| self.sees_addresses(other.role) == sees_address) {
-                other.clients.iter().for_each(|client| self.send_to(&stanza, &client.jid, effects));
+        let own = self.occupants.get(occupant.nick()).into_iter().flat_map(|own| &own.clients);
+        let mut except: Vec<Jid> = own.map(|client| client.jid.to_jid()).collect();
+        let mut stanza = self.presence_of(occupant, notice, true, false);
+        if !self.config.is_non_anonymous {
+            let moderators = self.occupants.moderators().filter(|other| other.address != occupant.address);
+            for client in moderators.flat_map(|moderator| &moderator.clients) {
+                self.send_to(&stanza, &client.jid, effects);
+                except.push(client.jid.to_jid());
             }
+            stanza = self.presence_of(occupant, notice, false, false);
         }
+        self.send_to_all_but(&stanza, &except, effects);
         self.show_newcomers(occupant, notice, effects);
     }
 
     /// Sends a stanza to every client in the room.
     pub(crate) fn send_to_all(&self, stanza: &Stanza, effects: &mut Effects) {
-        for client in self.occupants.clients() {
-            self.send_to(stanza, client, effects);
-        }
+        self.send_to_all_but(stanza, &[], effects);
+    }
+
+    fn send_to_all_but(&self, stanza: &Stanza, except: &[Jid], effects: &mut Effects) {
+        self.occupants.clients().by_domain().for_each(|to| self.hosts.broadcast(stanza, to, except, effects));
     }
 
     /// Sends a stanza to one client.

@@ -3,7 +3,7 @@
 //! current state instead.
 
 use super::presence::Notice;
-use crate::room::lifecycle::OCCUPANTS_MAX;
+use crate::room::lifecycle::SHOWN_LIMIT;
 use crate::room::{Room, Timer};
 use crate::seldom::Empty;
 use crate::stanza::xep_0045_status::absent;
@@ -16,8 +16,8 @@ use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza};
 const AGAIN_AFTER: u64 = 2_000;
 /// The entries that are remembered one by one. It is also the number of further stanzas that are sent at a time.
 const OWED_MAX: usize = 4_096;
-/// The nicknames that are remembered beyond that: all occupants of a room, and as many that have left.
-pub(crate) const NICKS_MAX: usize = 2 * OCCUPANTS_MAX;
+/// The nicknames that are remembered beyond that: all that a room shows, and as many that have left.
+pub(crate) const NICKS_MAX: usize = 2 * SHOWN_LIMIT;
 
 /// Presence that clients did not get.
 #[derive(Debug, Default)]

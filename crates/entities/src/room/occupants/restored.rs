@@ -23,6 +23,8 @@ const SETTLED_AFTER: u64 = 1_000;
 const AGAIN_AFTER: u64 = 30_000;
 /// The same in a cluster, where the question can be lost with a member.
 const AGAIN_SOON: u64 = 5_000;
+/// Clients that are asked at first. Each answer lets one more be asked, so the answers fit into the room's mailbox.
+const ASKED_AT_ONCE: u32 = 1_000;
 /// Stanzas of clients that wait to enter. Further ones do not wait.
 const DEFERRED_MAX: usize = 1_000;
 
@@ -32,6 +34,8 @@ pub(crate) struct Asked {
     clients: BTreeMap<u32, FullJid>,
     /// The number of each.
     numbers: HashMap<FullJid, u32>,
+    /// The lowest number that was not asked in this round.
+    next: u32,
     /// True while clients that want to enter wait for the answers.
     is_awaited: bool,
     /// Presence of clients that wait to enter.
@@ -106,17 +110,22 @@ impl Room {
     }
 
     /// Asks clients that have not answered, and sets the timer to ask again.
-    pub(crate) fn ask_again(&self, effects: &mut Effects) {
-        for (number, client) in &self.asked.clients {
-            let Some(occupant) = self.occupants.of(client) else { continue };
-            let mut probe = Stanza::presence(PresenceType::Probe).with_from(&occupant.address);
-            probe.set_id(Some(&format!("{ID}{number}")));
-            self.send_to(&probe, client, effects);
-        }
+    pub(crate) fn ask_again(&mut self, effects: &mut Effects) {
+        self.asked.next = 0;
+        (0..ASKED_AT_ONCE).for_each(|_| self.ask_next(effects));
         if !self.asked.clients.is_empty() {
             let after = if self.hosts.is_clustered { AGAIN_SOON } else { AGAIN_AFTER };
             Timer::AskAgain.set(after, effects);
         }
+    }
+
+    fn ask_next(&mut self, effects: &mut Effects) {
+        let Some((number, client)) = self.asked.clients.range(self.asked.next..).next() else { return };
+        self.asked.next = number + 1;
+        let Some(occupant) = self.occupants.of(client) else { return };
+        let mut probe = Stanza::presence(PresenceType::Probe).with_from(&occupant.address);
+        probe.set_id(Some(&format!("{ID}{number}")));
+        self.send_to(&probe, client, effects);
     }
 
     /// Handles the answer to such a probe. Returns false if this presence is none. A client that is offline leaves
@@ -127,6 +136,7 @@ impl Room {
         let client = self.asked.clients.get(&number);
         let is_his = |client: &&FullJid| stanza.from().is_some_and(|from| from.bare() == client.bare());
         let Some(client) = client.filter(is_his).cloned() else { return true };
+        self.ask_next(effects);
         // After an error, the client is asked again later.
         if stanza.presence_type() == PresenceType::Error {
             return true;

@@ -1,6 +1,7 @@
 //! The occupants of a room: nicknames, each of one person with one or more clients. Each client has a record, so
 //! occupants survive the process with the room.
 
+use super::clients::{Clients, insert_tightly};
 use super::xep_0421_occupant_ids::OccupantId;
 use crate::protocol::stay::Signal;
 use crate::room::collection::OCCUPANTS;
@@ -9,8 +10,8 @@ use crate::stored;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use stentor_engine::{Effects, LogId, Record};
 use stentor_xmpp::{BareJid, FullJid, PresenceType, Stanza, compared_nickname};
 
@@ -98,17 +99,14 @@ impl Occupant {
 
 #[derive(Debug, Default)]
 pub(crate) struct Occupants {
-    /// Sorted by nickname.
-    #[expect(
-        clippy::vec_box,
-        reason = "the vector has unused room, and moves its values when somebody enters"
-    )]
-    by_nick: Vec<Box<Occupant>>,
+    /// Moderators, and those who are shown. Presence concerns only them, and a large room has few.
+    front: ByNick,
+    /// All others.
+    back: ByNick,
     /// Nicknames that differ from the form in which nicknames are compared, by that form.
     unlike: HashMap<Box<str>, Vec<Box<str>>>,
-    /// All clients, sorted by address.
-    by_client: Vec<Seat>,
-    /// An occupant has left since the last call of [`take_left`](Occupants::take_left).
+    clients: Clients,
+    /// A shown occupant has left since the last call of [`take_left`](Occupants::take_left).
     has_left: bool,
     /// Nicknames whose presence has changed for others since the last call of
     /// [`take_changed`](Occupants::take_changed).
@@ -117,8 +115,13 @@ pub(crate) struct Occupants {
     now: u64,
 }
 
-/// A client's place: the index of its occupant in `by_nick`, and its own in that occupant.
-type Seat = (u32, u32);
+/// Occupants, sorted by nickname. They are in boxes, because the vector moves its values when somebody enters.
+type ByNick = Vec<Box<Occupant>>;
+
+/// The index of the occupant with this nickname. As an error, the index at which a new one belongs.
+fn place(all: &[Box<Occupant>], nick: &str) -> Result<usize, usize> {
+    all.binary_search_by(|occupant| occupant.nick().cmp(nick))
+}
 
 /// The record of a client.
 #[derive(Serialize, Deserialize)]
@@ -151,6 +154,12 @@ impl Occupants {
         self.iter().filter(|it| is_meant(&it.person())).map(|it| it.nick().to_owned()).collect()
     }
 
+    /// The nicknames of one person.
+    pub(crate) fn nicks_of(&self, person: &BareJid) -> Vec<String> {
+        let own = self.clients.of(person).filter_map(|client| self.of(&client));
+        own.map(|it| it.nick().to_owned()).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     /// Restores a client of a room from its record, which was written at the time returned with it. `None` if the record
     /// cannot be read.
     pub(crate) fn recover(
@@ -167,34 +176,15 @@ impl Occupants {
         Some((jid, stored.at))
     }
 
-    /// The index of the occupant with this nickname. As an error, the index at which a new one belongs.
-    fn place(&self, nick: &str) -> Result<usize, usize> {
-        self.by_nick.binary_search_by(|occupant| occupant.nick().cmp(nick))
+    fn with_client(&self, jid: &FullJid) -> Option<(&Occupant, &Client)> {
+        let occupant = self.of(jid)?;
+        Some((occupant, occupant.clients.iter().find(|client| client.jid == *jid)?))
     }
 
-    /// The index of a client in `by_client`. As an error, the index at which a new one belongs.
-    fn place_of(&self, client: &FullJid) -> Result<usize, usize> {
-        let address = |seat: &Seat| self.at(*seat).map(|(_, client)| client.jid.as_str());
-        self.by_client.binary_search_by(|seat| address(seat).cmp(&Some(client.as_str())))
-    }
-
-    fn seat_of(&self, client: &FullJid) -> Option<Seat> {
-        self.by_client.get(self.place_of(client).ok()?).copied()
-    }
-
-    fn at(&self, (occupant, client): Seat) -> Option<(&Occupant, &Client)> {
-        let occupant = self.by_nick.get(occupant as usize)?;
-        Some((occupant, occupant.clients.get(client as usize)?))
-    }
-
-    fn get_mut(&mut self, nick: &str) -> Option<&mut Occupant> {
-        let at = self.place(nick).ok()?;
-        self.by_nick.get_mut(at).map(Box::as_mut)
-    }
-
-    /// Takes an occupant out of all indexes.
+    /// Takes an occupant out of the indexes of nicknames.
     fn take(&mut self, nick: &str) -> Option<Box<Occupant>> {
-        let at = self.place(nick).ok()?;
+        let mut lists = [&mut self.front, &mut self.back].into_iter();
+        let occupant = lists.find_map(|list| Some(list.remove(place(list, nick).ok()?)))?;
         if let Cow::Owned(compared) = compared_nickname(nick)
             && let Entry::Occupied(mut nicks) = self.unlike.entry(compared.into())
         {
@@ -203,33 +193,25 @@ impl Occupants {
                 nicks.remove();
             }
         }
-        self.by_client.retain(|(occupant, _)| *occupant != at as u32);
-        self.by_client.iter_mut().for_each(|(occupant, _)| *occupant -= u32::from(*occupant > at as u32));
-        Some(self.by_nick.remove(at))
+        Some(occupant)
     }
 
-    /// Puts an occupant into all indexes. Nobody else has the nickname.
+    /// Puts an occupant into the indexes of nicknames. Nobody else has the nickname.
     fn insert(&mut self, occupant: Box<Occupant>) {
-        let (Ok(at) | Err(at)) = self.place(occupant.nick());
         if let Cow::Owned(compared) = compared_nickname(occupant.nick()) {
             self.unlike.entry(compared.into()).or_default().push(occupant.nick().into());
         }
-        let count = occupant.clients.len() as u32;
-        insert_tightly(&mut self.by_nick, at, occupant);
-        self.by_client.iter_mut().for_each(|(occupant, _)| *occupant += u32::from(*occupant >= at as u32));
-        for seat in (0..count).map(|client| (at as u32, client)) {
-            match self.at(seat).map(|(_, client)| self.place_of(&client.jid)) {
-                Some(Ok(known)) => self.by_client.get_mut(known).into_iter().for_each(|known| *known = seat),
-                Some(Err(place)) => insert_tightly(&mut self.by_client, place, seat),
-                None => {}
-            }
-        }
+        let is_in_front = occupant.is_shown || occupant.role == Role::Moderator;
+        let list = if is_in_front { &mut self.front } else { &mut self.back };
+        let (Ok(at) | Err(at)) = place(list, occupant.nick());
+        insert_tightly(list, at, occupant);
     }
 
     fn add(&mut self, address: &FullJid, (role, is_shown): (Role, bool), client: Client, id: OccupantId) {
         let mut occupant = self.take(address.resource()).unwrap_or_else(|| {
             Box::new(Occupant { address: address.clone(), role, is_shown, id, clients: SmallVec::new() })
         });
+        self.clients.insert(&client.jid, &occupant.address);
         occupant.clients.retain(|other| other.jid != client.jid);
         occupant.clients.push(client);
         self.insert(occupant);
@@ -253,7 +235,7 @@ impl Occupants {
 
     /// Stores a client.
     fn record(&self, jid: &FullJid, effects: &mut Effects) {
-        let Some((occupant, client)) = self.seat_of(jid).and_then(|seat| self.at(seat)) else { return };
+        let Some((occupant, client)) = self.with_client(jid) else { return };
         let presence = client.presence.to_string();
         let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_shown);
         let (stay, start) = (client.stay.id, client.stay.start.0);
@@ -266,6 +248,7 @@ impl Occupants {
         let address = self.of(jid)?.address.clone();
         self.note_change(address.resource(), false);
         effects.delete(OCCUPANTS, jid.as_str());
+        self.clients.remove(jid);
         let mut occupant = self.take(address.resource())?;
         let (left, stay) =
             std::mem::take(&mut occupant.clients).into_iter().partition(|client| client.jid == *jid);
@@ -275,7 +258,7 @@ impl Occupants {
         if others_stay {
             self.insert(occupant);
         }
-        self.has_left |= !others_stay;
+        self.has_left |= !others_stay && gone.is_shown;
         Some((gone, others_stay))
     }
 
@@ -283,23 +266,30 @@ impl Occupants {
     pub(crate) fn remove_all(&mut self, nick: &str, effects: &mut Effects) -> Option<Occupant> {
         self.note_change(nick, false);
         let occupant = self.take(nick)?;
-        self.has_left = true;
-        occupant.clients.iter().for_each(|client| effects.delete(OCCUPANTS, client.jid.as_str()));
+        self.has_left |= occupant.is_shown;
+        for client in &occupant.clients {
+            self.clients.remove(&client.jid);
+            effects.delete(OCCUPANTS, client.jid.as_str());
+        }
         Some(*occupant)
     }
 
     /// Changes an occupant's role, and whether he is shown to the others, for all his clients.
     pub(crate) fn change(&mut self, nick: &str, role: Role, is_shown: bool, effects: &mut Effects) {
         self.note_change(nick, is_shown);
-        let Some(occupant) = self.get_mut(nick) else { return };
+        let Some(mut occupant) = self.take(nick) else { return };
         (occupant.role, occupant.is_shown) = (role, is_shown);
         let clients: Vec<FullJid> = occupant.clients.iter().map(|client| client.jid.clone()).collect();
+        self.insert(occupant);
         clients.iter().for_each(|jid| self.record(jid, effects));
     }
 
     /// The occupant with this nickname.
     pub(crate) fn get(&self, nick: &str) -> Option<&Occupant> {
-        self.place(nick).ok().and_then(|at| self.by_nick.get(at)).map(Box::as_ref)
+        [&self.front, &self.back]
+            .into_iter()
+            .find_map(|list| list.get(place(list, nick).ok()?))
+            .map(Box::as_ref)
     }
 
     /// True if somebody else has this nickname, or one that looks like it (RFC 8266).
@@ -312,18 +302,20 @@ impl Occupants {
 
     /// The occupant to whom a client belongs.
     pub(crate) fn of(&self, client: &FullJid) -> Option<&Occupant> {
-        self.at(self.seat_of(client)?).map(|(occupant, _)| occupant)
+        self.get(self.clients.address_of(client)?.resource())
     }
 
     /// The stay of a client that is in the room.
     pub(crate) fn stay_of(&self, client: &FullJid) -> Option<Stay> {
-        self.at(self.seat_of(client)?).map(|(_, client)| client.stay)
+        self.with_client(client).map(|(_, client)| client.stay)
     }
 
     /// A client that is in the room begins a new stay. Returns the client.
     pub(crate) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
-        let (occupant, client) = self.seat_of(jid)?;
-        let client = self.by_nick.get_mut(occupant as usize)?.clients.get_mut(client as usize)?;
+        let nick = self.clients.address_of(jid)?.resource();
+        let list = if place(&self.front, nick).is_ok() { &mut self.front } else { &mut self.back };
+        let occupant = place(list, nick).ok().and_then(|at| list.get_mut(at))?;
+        let client = occupant.clients.iter_mut().find(|client| client.jid == *jid)?;
         // Another server repeats requests after a broken connection. Its client still needs the messages under way.
         if stay.id != 0 || client.stay.id != 0 {
             client.stay = stay;
@@ -333,23 +325,28 @@ impl Occupants {
         Some(client)
     }
 
-    /// All of them, by nickname.
+    /// All of them.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Occupant> {
-        self.by_nick.iter().map(Box::as_ref)
+        self.front.iter().chain(&self.back).map(Box::as_ref)
     }
 
-    /// The occupants whose nicknames sort after this one. Without a nickname, all occupants.
-    pub(crate) fn after(&self, nick: Option<&str>) -> impl Iterator<Item = &Occupant> {
-        let start = nick.map_or(0, |nick| self.place(nick).map_or_else(|at| at, |at| at + 1));
-        self.by_nick.iter().skip(start).map(Box::as_ref)
+    /// The shown occupants whose nicknames sort after this one. Without a nickname, all who are shown.
+    pub(crate) fn shown_after(&self, nick: Option<&str>) -> impl Iterator<Item = &Occupant> {
+        let start = nick.map_or(0, |nick| place(&self.front, nick).map_or_else(|at| at, |at| at + 1));
+        self.front.iter().skip(start).map(Box::as_ref).filter(|occupant| occupant.is_shown)
+    }
+
+    /// The occupants with the role of a moderator.
+    pub(crate) fn moderators(&self) -> impl Iterator<Item = &Occupant> {
+        self.front.iter().map(Box::as_ref).filter(|occupant| occupant.role == Role::Moderator)
     }
 
     /// The number of occupants that are shown and are not moderators.
     pub(crate) fn shown(&self) -> usize {
-        self.iter().filter(|occupant| occupant.is_shown && occupant.role != Role::Moderator).count()
+        self.front.len() - self.moderators().count()
     }
 
-    /// True if an occupant has left since the last call.
+    /// True if a shown occupant has left since the last call.
     pub(crate) fn take_left(&mut self) -> bool {
         std::mem::take(&mut self.has_left)
     }
@@ -371,28 +368,20 @@ impl Occupants {
         std::mem::take(&mut self.changed)
     }
 
-    /// Every client in the room.
-    pub(crate) fn clients(&self) -> impl Iterator<Item = &FullJid> {
-        self.iter().flat_map(|occupant| occupant.clients.iter().map(|client| &client.jid))
+    /// The clients in the room.
+    pub(crate) fn clients(&self) -> &Clients {
+        &self.clients
     }
 
     /// The number of nicknames.
     pub(crate) fn len(&self) -> usize {
-        self.by_nick.len()
+        self.front.len() + self.back.len()
     }
 
     /// True if the room is empty.
     pub(crate) fn is_empty(&self) -> bool {
-        self.by_nick.is_empty()
+        self.len() == 0
     }
-}
-
-/// A full vector grows by an eighth, because doubling would leave much room unused.
-fn insert_tightly<T>(values: &mut Vec<T>, at: usize, value: T) {
-    if values.len() == values.capacity() {
-        values.reserve_exact(4.max(values.len() / 8));
-    }
-    values.insert(at, value);
 }
 
 #[cfg(test)]
@@ -419,9 +408,10 @@ mod tests {
             } else {
                 let address = jid(&format!("r@b/{}", nicks.entry(client.clone()).or_insert(nick)));
                 let client = Client::new(jid(&client), Stay::default(), &presence);
-                occupants.put(&address, (Role::Participant, true), client, OccupantId::Own([0; _]), effects);
+                let role = (Role::Participant, step % 2 == 0);
+                occupants.put(&address, role, client, OccupantId::Own([0; _]), effects);
             }
-            assert_eq!((occupants.clients().count(), occupants.by_client.len()), (nicks.len(), nicks.len()));
+            assert!(occupants.clients().at("b").map(|it| it.to_string()).eq(nicks.keys().cloned()));
             for (client, nick) in &nicks {
                 assert_eq!(occupants.of(&jid(client)).map(Occupant::nick), Some(&**nick));
             }

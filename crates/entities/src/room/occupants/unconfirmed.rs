@@ -9,7 +9,7 @@ use crate::protocol::stay::Receipt;
 use crate::room::collection::UNCONFIRMED;
 use crate::room::{Room, Timer};
 use crate::seldom::Empty;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use stentor_engine::{Effects, Event, Key, Now, Record};
 use stentor_xmpp::Stanza;
 
@@ -145,22 +145,15 @@ impl Room {
         let nicks = self.unconfirmed.nicks.iter().filter(|(_, change)| **change > confirmed);
         let nicks: Vec<&str> = nicks.map(|(nick, _)| nick.as_ref()).collect();
         let mut is_owed = false;
-        for occupant in self.occupants.iter().filter(|it| it.person().domain() == domain.jid().domain()) {
-            for nick in nicks.iter().filter(|nick| **nick != occupant.nick()) {
-                occupant.clients.iter().for_each(|client| self.owed.add(client.jid.clone(), nick, effects));
+        for client in self.occupants.clients().at(domain.jid().domain()) {
+            let own = self.occupants.of(&client).map(|occupant| occupant.nick());
+            for nick in nicks.iter().filter(|nick| Some(**nick) != own) {
+                self.owed.add(client.clone(), nick, effects);
                 is_owed = true;
             }
         }
         if is_owed {
             self.unconfirmed.domains.insert(domain, Domain { confirmed, round: None });
         }
-    }
-
-    /// The entities of the other servers and components that have occupants.
-    fn foreign_domains(&self) -> Vec<Key> {
-        let mut seen = BTreeSet::new();
-        let clients = self.occupants.clients().filter(|it| seen.insert(it.domain()));
-        let entities = clients.filter_map(|client| self.hosts.entity_of(&client.to_jid()));
-        entities.filter(|key| matches!(key, Key::Domain(_))).collect()
     }
 }

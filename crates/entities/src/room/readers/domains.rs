@@ -63,9 +63,9 @@ impl Room {
 
     /// Marks a message of the history that is also under way to the client, which has asked to enter once more.
     pub(crate) fn mark_if_awaited(&self, client: &FullJid, id: LogId, message: &mut Stanza) {
-        let settled =
-            self.domains.settled.iter().find(|(domain, _)| domain.jid().domain() == client.domain());
-        if settled.zip(self.occupants.stay_of(client)).is_some_and(|((_, at), stay)| id > stay.start.max(*at))
+        let settled = self.domains.settled.get(&Key::Domain(client.to_bare().to_domain()));
+        if settled
+            .is_some_and(|at| self.occupants.stay_of(client).is_some_and(|stay| id > stay.start.max(*at)))
         {
             message.push(&Awaited { id }.to_element());
         }
@@ -139,10 +139,8 @@ impl Room {
 
     /// The clients of a domain that were in the room when this message was said, and still are.
     fn clients_at(&self, domain: &Key, id: LogId) -> Vec<FullJid> {
-        let clients = self.occupants.iter().flat_map(|occupant| &occupant.clients);
-        let clients =
-            clients.filter(|client| client.stay.start < id && client.jid.domain() == domain.jid().domain());
-        clients.map(|client| client.jid.clone()).collect()
+        let was_there = |client: &FullJid| self.occupants.stay_of(client).is_some_and(|stay| stay.start < id);
+        self.occupants.clients().at(domain.jid().domain()).filter(was_there).collect()
     }
 
     /// Stores the position of a domain. `None` if it has acknowledged everything.

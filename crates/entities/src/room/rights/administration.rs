@@ -298,8 +298,10 @@ impl Room {
         // 9.2: a person's own affiliation has priority over that of his domain.
         let is_of_domain =
             |other: &BareJid| other.to_domain() == *person && self.affiliations.get(other).is_none();
-        let is_meant = |other: &BareJid| other == person || is_of_domain(other);
-        let nicks = self.occupants.nicks(is_meant);
+        let nicks = match person.local() {
+            Some(_) => self.occupants.nicks_of(person),
+            None => self.occupants.nicks(|other| other == person || is_of_domain(other)),
+        };
         if nicks.is_empty() && before != affiliation {
             self.tell_affiliation(now, person, before, affiliation, effects);
         }

@@ -176,8 +176,7 @@ impl Room {
             return;
         };
         let request = self.voice_request(visitor);
-        let moderators = self.occupants.iter().filter(|occupant| occupant.role == Role::Moderator);
-        for client in moderators.flat_map(|moderator| &moderator.clients) {
+        for client in self.occupants.moderators().flat_map(|moderator| &moderator.clients) {
             self.send_to(&request, &client.jid, effects);
         }
         self.voices.asked.insert(person, now.monotonic);

@@ -4,6 +4,7 @@ mod access;
 mod devices;
 mod homes;
 mod kept;
+mod large;
 mod limits;
 mod losing;
 mod options;

@@ -4,6 +4,7 @@ use super::{A, B, C, R, configures, join, room, said, says};
 use crate::Scene;
 use crate::counting::counted;
 use std::collections::BTreeSet;
+use stentor_engine::Key;
 use stentor_xmpp::{Jid, Kind, Stanza};
 
 const D: &str = "dave@a.example/x";
@@ -184,6 +185,41 @@ fn a_message_to_many_is_one_text() {
     let sent = scene.tells_room(R, &away);
     let changes = sent.windows(2).filter(|pair| !pair[0].is_same_but_to(&pair[1])).count();
     assert_eq!((sent.len(), changes), (1_001, 2), "one moderator, the others, himself");
+}
+
+#[test]
+fn message_costs_the_same_in_large_rooms() {
+    let [few, many] = [2_000, 50_000].map(|occupants| {
+        let mut scene = room(&[], &[]);
+        scene.fills_room(R, occupants);
+        let says = |number: usize| {
+            says(&number.to_string()).replacen("<message ", &format!("<message from='{A}' "), 1)
+        };
+        scene.cost_of(&Key::Room(crate::scene::bare(R)), says)
+    });
+    println!("a room with 2,000 occupants: {few:?}; with 50,000: {many:?}");
+    assert!(many.effects <= few.effects && many.allocations <= few.allocations + 2);
+}
+
+/// The answers must fit into the room's mailbox.
+#[test]
+fn loaded_room_asks_its_occupants_in_turn() {
+    let mut scene = room(&[], &[]);
+    scene.fills_room(R, 3_000);
+    scene.room_dies(R);
+    let ping = format!("<iq type='get' id='1' from='{A}' to='{R}'><ping xmlns='urn:xmpp:ping'/></iq>");
+    let is_probe = |stanza: &Stanza| stanza.id().is_some_and(|id| id.starts_with("still-here-"));
+    let mut probes: Vec<Stanza> = scene.tells_room(R, &ping).into_iter().filter(is_probe).collect();
+    assert_eq!(probes.len(), 1_000);
+    let mut asked = 0;
+    while let Some(probe) = probes.pop() {
+        let (id, from, to) = (probe.id().unwrap(), probe.to().unwrap(), probe.from().unwrap());
+        let answered = scene.tells_room(R, &format!("<presence id='{id}' from='{from}' to='{to}'/>"));
+        probes.extend(answered.into_iter().filter(is_probe));
+        asked += 1;
+        assert!(probes.len() <= 1_000);
+    }
+    assert_eq!(asked, 3_001);
 }
 
 /// A client that does not acknowledge stanzas gets only as many as it may leave unacknowledged.

@@ -35,9 +35,7 @@ impl Scene {
 
     /// The room is lost with its member. The next event loads it.
     pub(crate) fn room_dies(&mut self, room: &str) {
-        let key = Key::Room(super::bare(room));
-        self.shells.remove(&key);
-        self.timers.retain(|(_, owner, _)| *owner != key);
+        self.dies(&Key::Room(super::bare(room)));
     }
 
     /// The entity of another server is lost with its member, and so is its connection.

@@ -47,7 +47,11 @@ impl super::Scene {
 
     /// Number of records that this owner has in this collection.
     pub(crate) fn records(&self, owner: &str, collection: Collection) -> usize {
-        match self.memory.query(&key(owner), &Query::Records { collection, after: None, limit: 10_000 }) {
+        self.records_of(&key(owner), collection)
+    }
+
+    pub(crate) fn records_of(&self, owner: &Key, collection: Collection) -> usize {
+        match self.memory.query(owner, &Query::Records { collection, after: None, limit: 10_000 }) {
             Rows::Records(records) => records.len(),
             rows => panic!("{rows:?}"),
         }

@@ -1,0 +1,93 @@
+//! The clients in a room, by domain. The list of a domain is shared with the broadcasts to it.
+
+use std::sync::Arc;
+use stentor_xmpp::{BareJid, FullJid, Jid};
+
+/// The clients of one domain. There is at least one.
+#[derive(Debug, Default)]
+struct Domain {
+    /// Sorted. A change copies the list if a broadcast still uses it.
+    clients: Arc<Vec<Jid>>,
+    /// The address of each in the room.
+    addresses: Vec<FullJid>,
+}
+
+/// Sorted by domain.
+#[derive(Debug, Default)]
+pub(crate) struct Clients(Vec<Domain>);
+
+impl Domain {
+    fn place(&self, address: &str) -> Result<usize, usize> {
+        self.clients.binary_search_by(|client| client.as_str().cmp(address))
+    }
+}
+
+impl Clients {
+    fn place(&self, domain: &str) -> Result<usize, usize> {
+        self.0.binary_search_by(|it| it.clients.first().map(Jid::domain).cmp(&Some(domain)))
+    }
+
+    fn domain(&self, domain: &str) -> Option<&Domain> {
+        self.0.get(self.place(domain).ok()?)
+    }
+
+    /// A client's address in the room.
+    pub(super) fn address_of(&self, client: &FullJid) -> Option<&FullJid> {
+        let domain = self.domain(client.domain())?;
+        domain.addresses.get(domain.place(client.as_str()).ok()?)
+    }
+
+    /// Adds a client, or changes its address in the room.
+    pub(super) fn insert(&mut self, client: &FullJid, address: &FullJid) {
+        let at = self.place(client.domain()).unwrap_or_else(|at| {
+            insert_tightly(&mut self.0, at, Domain::default());
+            at
+        });
+        let Some(domain) = self.0.get_mut(at) else { return };
+        match domain.place(client.as_str()) {
+            Ok(at) => domain.addresses.get_mut(at).into_iter().for_each(|it| it.clone_from(address)),
+            Err(at) => {
+                insert_tightly(Arc::make_mut(&mut domain.clients), at, client.to_jid());
+                insert_tightly(&mut domain.addresses, at, address.clone());
+            }
+        }
+    }
+
+    pub(super) fn remove(&mut self, client: &FullJid) {
+        let Ok(place) = self.place(client.domain()) else { return };
+        let Some(domain) = self.0.get_mut(place) else { return };
+        let Ok(at) = domain.place(client.as_str()) else { return };
+        Arc::make_mut(&mut domain.clients).remove(at);
+        domain.addresses.remove(at);
+        if domain.addresses.is_empty() {
+            self.0.remove(place);
+        }
+    }
+
+    /// The clients of each domain.
+    pub(crate) fn by_domain(&self) -> impl Iterator<Item = &Arc<Vec<Jid>>> {
+        self.0.iter().map(|domain| &domain.clients)
+    }
+
+    /// The clients of this domain.
+    pub(crate) fn at(&self, domain: &str) -> impl Iterator<Item = FullJid> {
+        self.domain(domain).into_iter().flat_map(|it| it.clients.iter()).filter_map(Jid::to_full)
+    }
+
+    /// The clients of a person.
+    pub(crate) fn of(&self, person: &BareJid) -> impl Iterator<Item = FullJid> {
+        let later = self.domain(person.domain()).and_then(|domain| {
+            let (Ok(at) | Err(at)) = domain.place(&format!("{person}/"));
+            domain.clients.get(at..)
+        });
+        later.into_iter().flatten().take_while(|it| it.bare() == person.as_str()).filter_map(Jid::to_full)
+    }
+}
+
+/// A full vector grows by an eighth, because doubling would leave much room unused.
+pub(super) fn insert_tightly<T>(values: &mut Vec<T>, at: usize, value: T) {
+    if values.len() == values.capacity() {
+        values.reserve_exact(1.max(values.len() / 8));
+    }
+    values.insert(at, value);
+}
