@@ -7,7 +7,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::common::{Common, Seconds, interval};
 use crate::target::Resumption;
 use crate::{
-    archive, chaos, delay, directory, failover, joins, letters, nodes, occupants, reconnect, rooms, seed,
+    archive, audience, chaos, delay, directory, failover, joins, letters, nodes, occupants, reconnect, rooms,
+    seed,
 };
 
 /// Puts an XMPP server under load and checks that it loses nothing.
@@ -155,6 +156,11 @@ pub(crate) enum Command {
     /// The first client of each group creates the group's nodes, and all clients of the group subscribe to them. An
     /// operation is a delivered notification.
     Nodes(nodes::Options),
+    /// Clients enter one room or subscribe to one node, and wait for what somebody else sends there
+    ///
+    /// Each message or item must have an element `numbered`, whose text counts from 0. A subscriber that loses its
+    /// connection comes back at the next server of --connect. An operation is a delivery.
+    Audience(audience::Options),
     /// Clients read their archives (XEP-0313), forwards and backwards
     ///
     /// Pairs of clients fill the archives first: one of them writes to the other. An operation is a page.

@@ -2,6 +2,7 @@
 
 mod acks;
 mod archive;
+mod audience;
 mod bosh;
 mod chaos;
 mod chat;
@@ -88,6 +89,7 @@ fn start(command: Command) -> Result<bool, String> {
     | Command::Comings(joins::Options { common, .. })
     | Command::Occupants(occupants::Options { common, .. })
     | Command::Nodes(nodes::Options { common, .. })
+    | Command::Audience(audience::Options { common, .. })
     | Command::Archive(archive::Options { common, .. })
     | Command::Directory(directory::Options { common, .. })
     | Command::Reconnect(reconnect::Options { common, .. })
@@ -167,6 +169,7 @@ async fn perform(command: Command) -> Result<bool, String> {
         Command::Comings(options) => options.play().await,
         Command::Occupants(options) => options.play().await,
         Command::Nodes(options) => options.play().await,
+        Command::Audience(options) => options.play().await,
         Command::Archive(options) => options.play().await,
         Command::Directory(options) => options.play().await,
         Command::Reconnect(options) => options.play().await,
