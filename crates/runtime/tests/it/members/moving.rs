@@ -283,7 +283,9 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
     // The first arbiter waits until the other one knows the new table. Then the other one waits.
     let (go, wait) = mpsc::channel::<()>();
     let (release, held) = mpsc::channel::<()>();
+    let (waits, is_waiting) = tokio::sync::oneshot::channel();
     pair.b.runtime.place(move |_load| {
+        let _ = waits.send(());
         let _ = wait.recv();
         let (stands, standing) = mpsc::channel();
         stentor_runtime::place_at(&juliet(), move |_load| {
@@ -292,6 +294,7 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
         });
         let _ = standing.recv();
     });
+    is_waiting.await.expect("it runs");
     let slot = juliet().slot();
     let table = change(&change(&pair.table, vec![(slot, B)]), vec![(slot, A)]);
     pair.a.runtime.shared().install(&table);
