@@ -75,6 +75,8 @@ impl Server {
         // With this, a write beyond the limit on file sizes is an error, and sends no signal.
         let mut command = in_folder("sh".as_ref(), folder.path());
         command.args(["-c", "trap '' XFSZ; exec \"$0\" serve"]).arg(built("stentor").expect("it compiles"));
+        // The allocator then returns free memory at once, so what stays resident is in use.
+        command.env("MIMALLOC_PURGE_DELAY", "0");
         let mut instance = Instance::of(command.envs(&settings));
         let mut addresses = BTreeMap::new();
         for event in instance.until("ready").iter().filter(|event| event["message"] == "listening") {
