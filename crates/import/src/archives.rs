@@ -19,12 +19,13 @@ pub(crate) struct Place {
     pub waits: bool,
 }
 
-/// What is known of a message without its JSON.
+/// The facts about a message that need no look at its JSON.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Head {
     pub place: Place,
     position: u64,
-    /// Of its id. A waiting message has the same with and without its entry in the archive, which a second run may skip.
+    /// The hash of its id, or of its JSON if it has no id. The flags do not change the hash of an id, because a second
+    /// run may skip the archived copy of a waiting message.
     pub hash: u64,
     pub at: u64,
     has_id: bool,

@@ -48,7 +48,7 @@ struct Round {
     window: usize,
     /// The subscribers to whom it was not sent yet.
     left: Vec<Jid>,
-    /// Those who have not confirmed it, by account, and whether that has asked for patience.
+    /// The subscribers who have not confirmed it, by account. The flag is true if the account has answered `Waiting`.
     under_way: BTreeMap<Key, (Jid, bool)>,
 }
 

@@ -119,7 +119,7 @@ pub(super) struct Subscribers {
     relayed: BTreeMap<Jid, Subscription>,
     /// The number of subscriptions of each relay that has some.
     relays: BTreeMap<u16, usize>,
-    /// What the relays do not know yet.
+    /// The changes of subscriptions that were not sent to their relays yet.
     changes: BTreeMap<u16, Receivers>,
     can_have_relays: bool,
 }

@@ -1,4 +1,4 @@
-//! What one stanza costs a room or a node that has many receivers.
+//! Measures the cost of one stanza for a room or a node with many receivers.
 
 use super::Scene;
 use std::time::{Duration, Instant};
