@@ -122,6 +122,26 @@ fn repeated_request_to_enter_skips_no_message() {
     assert_eq!(texts(&all_sent(&mut scene)), ["1", "2"]);
 }
 
+/// Romeo has logged in anew, and his server has dropped "1" meanwhile. The room cannot tell his request from a repeated
+/// one, so it rather sends too much.
+#[test]
+fn repeat_behind_a_new_request_is_stamped() {
+    let (mut scene, _) = room();
+    scene.sends(A, &says("1"));
+    scene.sent_unacknowledged();
+    scene.arrives(&from_romeo(
+        &join("romeo").replace("'/></presence>", "'><history maxstanzas='0'/></x></presence>"),
+    ));
+    scene.sends(A, &says("2"));
+    assert_eq!(texts(&scene.sent_unacknowledged()), ["2"]);
+    scene.domain_dies(THERE);
+    scene.passes(3);
+    scene.reaches(THERE);
+    let sent = all_sent(&mut scene);
+    assert_eq!(texts(&sent), ["1", "2"]);
+    assert!(sent.iter().filter(|it| it.contains("<body>")).all(|it| it.contains("<delay ")), "{sent:#?}");
+}
+
 #[test]
 fn history_of_a_repeated_request_overtakes_no_message() {
     let (mut scene, _) = room();

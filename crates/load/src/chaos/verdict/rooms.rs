@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{Check, Findings};
-use crate::chaos::history::{Address, Arrival, History, Message, Owner};
+use crate::chaos::history::{Address, Arrival, History, Message, Owner, Site};
 
 /// An occupant gets each message that was sent after it had entered, and that the room passed on to anybody. A stay
 /// that ended may lack the last messages, but none that the room's archive has before one that arrived.
@@ -56,8 +56,9 @@ pub(super) fn check_order(history: &History, findings: &mut Findings) {
         for (number, message) in in_order(history, room) {
             // A repeat says nothing about the order, also if it arrives in a later stay.
             let mut devices = HashSet::new();
-            for Arrival { stay, order, stream, .. } in &message.arrivals {
-                let is_first = devices.insert(history.device_of(*stream));
+            for arrival @ Arrival { stay, order, stream, .. } in &message.arrivals {
+                let is_first = devices.insert(history.device_of(*stream))
+                    && !repeats_for_an_earlier_stream(history, message, arrival);
                 let Some(stay) = stay.filter(|_| is_first) else { continue };
                 let (before, other) = latest.insert(stay, (*order, number)).unwrap_or_default();
                 let jid = history.cast.device_jid(history.device_of(*stream));
@@ -66,6 +67,14 @@ pub(super) fn check_order(history: &History, findings: &mut Findings) {
             }
         }
     }
+}
+
+/// True for a late copy, to a client of another server, of a message from before its login. That server has dropped
+/// the first copy, since the client was offline.
+fn repeats_for_an_earlier_stream(history: &History, message: &Message, arrival: &Arrival) -> bool {
+    arrival.is_delayed
+        && history.cast.account_site(history.account_of(arrival.stream)) == Site::OtherServer
+        && history.streams.get(arrival.stream).is_some_and(|stream| message.sent < stream.began)
 }
 
 /// The messages of the room's archive, with their numbers. Those that it has twice have no single place.

@@ -414,6 +414,18 @@ fn repeat_in_a_later_stay_has_no_order() {
 }
 
 #[test]
+fn repeat_for_an_earlier_stream_abroad_has_no_order() {
+    for (began, is_delayed, is_wrong) in [(15, true, false), (15, false, true), (0, true, true)] {
+        let mut history = good();
+        (history.streams[ABROAD_LAPTOP].began, history.streams[ABROAD_LAPTOP].ready) = (began, Some(20));
+        history.stays.push(Stay { device: ABROAD_LAPTOP, room: 0, entered: 25, ended: None, removal: None });
+        [SAID + 2, SAID + 1].into_iter().for_each(|message| arrive(&mut history, message, ABROAD_LAPTOP));
+        history.messages[SAID + 1].arrivals.last_mut().unwrap().is_delayed = is_delayed;
+        assert_eq!(failed(&history, &Demands::default()).contains(&Check::OutOfOrder), is_wrong);
+    }
+}
+
+#[test]
 fn message_twice_in_a_room_has_no_order() {
     let mut history = good();
     delay(&mut history, SAID, BOB_LAPTOP);
