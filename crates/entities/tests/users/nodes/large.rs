@@ -1,8 +1,9 @@
 //! Nodes with so many subscribers that relays notify most of them.
 
 use super::*;
-use stentor_engine::{Collection, FormatLevel, Key};
-use stentor_entities::UserLimits;
+use stentor_engine::{Collection, Command, FormatLevel, Key, Reply};
+use stentor_entities::protocol::{Internal, accounts::Disable};
+use stentor_entities::{RemovalStep, State, UserLimits, erasure};
 
 const RELAY: &str = "princely_musings+000@pubsub.a.example";
 
@@ -95,11 +96,36 @@ fn relay_tells_a_full_account_of_its_gap() {
     ["a", "b", "c"].into_iter().for_each(|id| drop(publishes(&mut scene, HAMLET, id, id)));
     scene.dies(&relay());
     scene.come_online(&[FRANCISCO]);
-    for (id, is_told) in [("d", true), ("e", false)] {
-        scene.clear();
-        publishes(&mut scene, HAMLET, id, id);
-        let got = scene.take(FRANCISCO).concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
+    learns_of_a_gap_once(&mut scene);
+}
+
+#[test]
+fn subscriber_of_a_tenant_who_goes_holds_up_no_relay() {
+    const ANNA: &str = "anna@t.example/x";
+    let endings: [fn(&mut Scene); 3] = [
+        |scene| drop(scene.command(ANNA, Command::Request(Disable { reason: None }.to_iq()))),
+        |scene| assert_eq!(scene.command(ANNA, Command::RemoveAccount), Reply::Done),
+        |scene| {
+            scene.stores_domain("t.example", State::Removing(RemovalStep::Accounts));
+            assert!((0..10).any(|_| scene.command(ANNA, erasure::all()) == Reply::Done));
+            scene.stores_domain("t.example", State::Removed);
+        },
+    ];
+    for (number, ends) in endings.into_iter().enumerate() {
+        let mut scene = large(court(), "normal");
+        scene.stores_domain("t.example", State::Open);
+        scene.come_online(&[ANNA]);
+        subscribes(&mut scene, ANNA);
+        publishes(&mut scene, HAMLET, "a", "a");
+        assert_eq!((relayed(&scene), &*items(&mut scene, ANNA)), (3, "a"));
+        ends(&mut scene);
+        ["b", "c"].into_iter().for_each(|id| drop(publishes(&mut scene, HAMLET, id, id)));
+        scene.passes(20);
+        assert_eq!([ANNA, HORATIO].map(|client| items(&mut scene, client)), ["", "abc"], "{number}");
+        assert_eq!(
+            scene.log_of(&Key::Node(crate::scene::bare("princely_musings@pubsub.a.example"))),
+            [""; 0]
+        );
     }
 }
 

@@ -48,12 +48,7 @@ fn notification_behind_a_gap_says_so() {
     scene.restarts();
     scene.come_online(&[HAMLET, FRANCISCO]);
     scene.sends(FRANCISCO, "<presence/>");
-    for (id, is_told) in [("d", true), ("e", false)] {
-        scene.clear();
-        publishes(&mut scene, HAMLET, id, id);
-        let got = scene.take(FRANCISCO).concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
-    }
+    learns_of_a_gap_once(&mut scene);
 }
 
 #[test]

@@ -91,6 +91,16 @@ fn publishes(scene: &mut Scene, client: &str, id: &str, text: &str) -> Vec<Strin
     set(scene, client, "", &format!("<publish node='{NODE}'>{item}</publish>"))
 }
 
+/// Of two further items, only the first tells Francisco that he has missed some.
+fn learns_of_a_gap_once(scene: &mut Scene) {
+    for (id, is_told) in [("d", true), ("e", false)] {
+        scene.clear();
+        publishes(scene, HAMLET, id, id);
+        let got = scene.take(FRANCISCO).concat();
+        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
+    }
+}
+
 fn entry(text: &str) -> String {
     format!("<entry xmlns='http://www.w3.org/2005/Atom'><title>{text}</title></entry>")
 }
