@@ -7,9 +7,9 @@ pub use stentor_jobs::limits::{
     WALK_PAGE, WALK_RETRY_PAUSE,
 };
 
-/// Connections at the same time. People or scripts start commands, so there are only a few. More wait in the
+/// Connections at the same time. An import uses most of them, so that each commit has many owners. More wait in the
 /// listener's backlog.
-pub const CONTROL_CONNECTIONS_MAX: usize = 28;
+pub const CONTROL_CONNECTIONS_MAX: usize = 60;
 
 /// The largest input of an operation. It has an address (3,071 bytes), and a password or a path (4,096). An escape takes six bytes
 /// for one at worst.

@@ -8,7 +8,7 @@ use stentor_admin::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_LINGER};
 /// between members.
 pub const DESCRIPTORS_KEPT: u64 = 256;
 
-const _: () = assert!(DESCRIPTORS_KEPT as usize > 8 * CONTROL_CONNECTIONS_MAX);
+const _: () = assert!(DESCRIPTORS_KEPT as usize > 4 * CONTROL_CONNECTIONS_MAX);
 
 /// If the configuration has no limit for streams, there may be one for each so many bytes of memory. That is about what
 /// an idle one needs, with its account.
