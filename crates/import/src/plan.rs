@@ -64,7 +64,9 @@ impl Written {
         let (source, contents) = (self.portion.source.clone(), self.portion.contents.clone());
         let empty = Portion { source, contents, pieces: Vec::new(), renewal: None, ..self.portion };
         // Only a hash and a number come before the pieces.
-        json_of(&empty).replacen("[]", &self.pieces, 1)
+        let empty = json_of(&empty);
+        let (before, behind) = empty.split_once("[]").unwrap_or_default();
+        [before, &self.pieces, behind].concat()
     }
 
     /// Counts the archived messages that [`Self::portion`] lacks.

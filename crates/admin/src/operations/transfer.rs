@@ -163,7 +163,8 @@ impl Operation for Import {
             let rows = context.read(key.clone(), stored::nodes_queries()).await?;
             renewal.records = stored::nodes_in(&rows).ok_or_else(ControlError::failed)?;
         }
-        let request = self.written.map_or_else(|| request(&portion), stored::written_request);
+        let request = self.written.map_or_else(|| Some(request(&portion)), stored::written_request);
+        let request = request.ok_or_else(|| ControlError::bad_request("the portion is no JSON"))?;
         let reply = context.administration.ask(key, request).await;
         reply.as_ref().and_then(progress_in).map(|progress| json!(progress)).ok_or_else(ControlError::failed)
     }

@@ -5,6 +5,9 @@
 //! `{"version":1,"response":...}` or `{"version":1,"error":{"kind":"not-found","message":"..."}}`. Lines with
 //! `"progress"` may come before it. The operations of `released.rs` have other requests and responses, and no progress.
 //! The version is that of this format. An unknown one is an error with a clear message.
+//!
+//! The field `written` of an input is the bulk of an import, and JSON itself. To need no escapes, it can follow the
+//! request on the same line, behind the byte 0x1e.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,6 +18,10 @@ use crate::{Answer, ControlError};
 
 /// The version of the form of requests and replies.
 pub const PROTOCOL_VERSION: u16 = 1;
+
+/// The field that follows its request, and the byte before it. JSON never has that byte.
+const WRITTEN: &str = "written";
+const SEPARATOR: u8 = 0x1e;
 
 /// A request that was read.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
@@ -44,16 +51,33 @@ struct Line {
     error: Option<Value>,
 }
 
-pub(super) fn encode_request(operation: &str, input: Value) -> Vec<u8> {
+pub(super) fn encode_request(operation: &str, mut input: Value) -> Vec<u8> {
+    let is_line = |text: &&mut Value| text.as_str().is_some_and(|text| !text.contains('\n'));
+    let written = input.get_mut(WRITTEN).filter(is_line).map(Value::take);
     let request = match Form::of(operation) {
         Some(form) => form.request(input),
-        None => json!({ "call": { "operation": operation, "input": input } }),
+        // `json!` would copy the input.
+        None => {
+            let call = Value::from_iter([("operation", operation.into()), ("input", input)]);
+            Value::from_iter([("call", call)])
+        }
     };
-    line("request", &request)
+    let line = line("request", &request);
+    match written.as_ref().and_then(Value::as_str) {
+        Some(written) => [line.trim_ascii_end(), &[SEPARATOR], written.as_bytes(), b"\n"].concat(),
+        None => line,
+    }
 }
 
 pub(super) fn decode_request(line: &[u8]) -> Answer<Request> {
-    let mut request = decode(line, CONTROL_REQUEST_BYTES_MAX)?.request.unwrap_or_default();
+    check_length(line, CONTROL_REQUEST_BYTES_MAX)?;
+    let mut parts = line.strip_suffix(b"\n").unwrap_or(line).splitn(2, |byte| *byte == SEPARATOR);
+    let mut request = decode(parts.next().unwrap_or_default())?.request.unwrap_or_default();
+    if let Some(written) = parts.next() {
+        let field = request.pointer_mut("/call/input").and_then(|input| input.get_mut(WRITTEN));
+        let field = field.ok_or_else(|| ControlError::bad_request("unexpected text behind the request"))?;
+        *field = str::from_utf8(written).map_err(ControlError::bad_request)?.into();
+    }
     if let Some(call) = request.get_mut("call") {
         return serde_json::from_value(call.take()).map_err(ControlError::bad_request);
     }
@@ -85,7 +109,8 @@ pub(super) fn encode_reply(form: Option<&Form>, answer: Answer<Value>) -> Vec<u8
 
 /// The reply to this operation in a line. The error is the server's, or `BadRequest` if the line is no reply.
 pub(super) fn decode_reply(operation: &str, line: &[u8]) -> Answer<Reply> {
-    let Line { response, progress, error, .. } = decode(line, CONTROL_REPLY_BYTES_MAX)?;
+    check_length(line, CONTROL_REPLY_BYTES_MAX)?;
+    let Line { response, progress, error, .. } = decode(line)?;
     if let Some(error) = error {
         let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
         // This is how a released server refuses an operation that it does not have.
@@ -111,10 +136,14 @@ fn line(key: &str, value: &Value) -> Vec<u8> {
     line
 }
 
-fn decode(line: &[u8], bytes_max: usize) -> Answer<Line> {
+fn check_length(line: &[u8], bytes_max: usize) -> Answer<()> {
     if line.len() > bytes_max {
         return Err(ControlError::bad_request(format!("longer than {bytes_max} bytes")));
     }
+    Ok(())
+}
+
+fn decode(line: &[u8]) -> Answer<Line> {
     let line: Line = serde_json::from_slice(line).map_err(ControlError::bad_request)?;
     match line.version {
         PROTOCOL_VERSION => Ok(line),

@@ -82,6 +82,8 @@ async fn requests_are_carried_out_and_answered() {
         ("session.kick", json!({ "jid": "a@b", "reason": "line\nbreak" })),
         ("domain.close", json!({ "domain": "b" })),
         ("user.show", json!({ "jid": "a@b" })),
+        ("transfer.import", json!({ "json": "1", "written": "{\"a\":\"\\n\u{1e}я\"} " })),
+        ("transfer.import", json!({ "json": "1", "written": "[\n]" })),
     ];
     let asked = requests.clone().map(|(name, input)| (name.to_owned(), input));
     let answers = tokio::task::spawn_blocking(move || {
@@ -92,7 +94,8 @@ async fn requests_are_carried_out_and_answered() {
         })
     });
     let done = Ok(json!({ "done": true }));
-    let expected = [done.clone(), Ok(json!({ "ended": 2 })), done, Err("no such account".to_owned())];
+    let missing = || Err("no such account".to_owned());
+    let expected = [done.clone(), Ok(json!({ "ended": 2 })), done, missing(), missing(), missing()];
     assert_eq!(answers.await.expect("no panic"), expected);
     assert_eq!(*server.handler.asked.lock().expect("no panic"), asked);
 
@@ -106,13 +109,14 @@ async fn requests_are_carried_out_and_answered() {
 async fn invalid_request_is_refused() {
     let server = Server::start();
     let long = "x".repeat(CONTROL_REQUEST_BYTES_MAX + 1);
-    let cases: [(&[u8], &str); 7] = [
+    let cases: [(&[u8], &str); 8] = [
         (b"\n", "EOF while parsing"),
         (b"nonsense\n", "expected"),
         (b"\xff\xfe\n", "expected"),
         (b"{\"version\":2,\"request\":\"status\"}\n", "version 2, but only 1 is known here"),
         (b"{\"request\":\"status\"}\n", "missing field `version`"),
         (b"{\"version\":1,\"request\":\"explode\"}\n", "unknown request"),
+        (b"{\"version\":1,\"request\":\"status\"}\x1e[]\n", "unexpected text behind the request"),
         (long.as_bytes(), "longer than "),
     ];
     for (line, expected) in cases {

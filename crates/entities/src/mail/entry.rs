@@ -173,7 +173,10 @@ impl Entry {
         push(&["<log:entry xmlns:log='", NS, "' xmlns='", ns::CLIENT, "' v='1'"]);
         // No value has a character that would have to be escaped, and a bare JID neither (RFC 7622 3.3.1).
         let mut attribute = |name: &str, value: Option<&dyn Display>| {
-            value.into_iter().for_each(|value| drop(write!(out, " {name}='{value}'")));
+            let Some(value) = value else { return };
+            [" ", name, "='"].iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
+            let _ = write!(out, "{value}");
+            out.push(b'\'');
         };
         let whom = whom.map(|whom| match whom {
             For::Any => "any",

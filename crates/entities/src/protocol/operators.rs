@@ -17,11 +17,6 @@ as_json! { ADMIN; Submission = "submit", registry::Change = "change" }
 as_json! { CHORES; Order = "order" -> Outcome, Report = "report" }
 as_json! { TRANSFER; Portion = "import" -> Imported }
 
-elements! { TRANSFER;
-    /// A [`Portion`] whose JSON is written already.
-    WrittenPortion = "import" { json: String = Text }
-}
-
 elements! { CHORES;
     /// The result of an order, as JSON. Each order names its type.
     Outcome = "answer" { json: String = Text }

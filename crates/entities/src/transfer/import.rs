@@ -131,9 +131,15 @@ pub fn request(portion: &Portion) -> Command {
     Command::Request(portion.to_iq())
 }
 
-/// The same for the JSON of a portion.
-pub fn written_request(json: String) -> Command {
-    Command::Request(operators::WrittenPortion { json: crate::protocol::fit_for_xml(json) }.to_iq())
+/// The same for the JSON of a portion. It is mostly XML, so it travels as CDATA, which needs no escapes. `None` if it has
+/// characters that JSON does not allow.
+pub fn written_request(json: String) -> Option<Command> {
+    const END: &str = "]]>";
+    let json = crate::protocol::fit_for_xml(json);
+    let json = if json.contains(END) { json.replace(END, "]]\\u003e") } else { json };
+    let (name, ns) = (Portion::NAME, Portion::NAMESPACE);
+    let request = format!("<iq type='set' id='{name}'><{name} xmlns='{ns}'><![CDATA[{json}]]></{name}></iq>");
+    Stanza::parse(&request).ok().map(Command::Request)
 }
 
 /// The progress in the answer to a [`request`], and whether the entity has taken the portion without any remark. `None`
@@ -247,3 +253,17 @@ fn clear(entity: &mut impl Importer, now: Now, renewal: &Renewal, effects: &mut 
 
 /// Remarks about a piece, for the operator.
 pub(crate) type Notes = Vec<String>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn written_portion_arrives_unchanged() {
+        let source = "<a>&amp;]]>]]]>\r\n\u{1}\u{ffff}я\"\\";
+        let json = crate::protocol::json(&Portion { source: source.to_owned(), ..Portion::default() });
+        let Some(Command::Request(request)) = written_request(json) else { panic!("no request") };
+        assert_eq!(Portion::within(&request).expect("a portion").source, source);
+        assert!(written_request("\u{1}".to_owned()).is_none());
+    }
+}
