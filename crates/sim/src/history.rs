@@ -7,6 +7,7 @@ use crate::stage::{Id, Position};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
     Batch, CommitError, Epoch, Event, ForwardName, Key, LogId, MemberId, OpenRuns, Outcome, Slot, Write,
+    WriteSet,
 };
 use stentor_store::LaneId;
 use stentor_xmpp::{BareJid, Jid};
@@ -27,7 +28,8 @@ struct Sent {
     is_acknowledged: bool,
     /// How often each of the sender's clients got an error, by its stream.
     errors: BTreeMap<(usize, u64), u32>,
-    /// True if the message was sent to a stream without management, where delivery is unknown.
+    /// True if the message was sent to a stream without management, where delivery is unknown. Also if a full inbox has
+    /// left it to the archive.
     is_handed_over: bool,
     /// True if the message was sent again by a client that could not know if it was handled.
     is_doubtful: bool,
@@ -267,11 +269,18 @@ impl History {
                             self.hand_over(&set.owner, &runs, &connected);
                         }
                         let Some(runs) = archives::runs(write, archives::OPEN_RUNS) else { continue };
+                        let displaces = self.may_displace(set);
                         let closed = self
                             .entries
                             .extract_if(|(owner, id), _| *owner == set.owner && !runs.contains(*id));
                         let closed: Vec<Id> = closed.map(|(_, id)| id).collect();
-                        closed.into_iter().for_each(|id| self.leave(id, &set.owner, &connected));
+                        for id in closed {
+                            let message = self.message(id);
+                            let is_to_owner = |to: &Jid| to.to_bare() == *set.owner.jid();
+                            message.is_handed_over |=
+                                displaces && message.to.as_ref().is_some_and(is_to_owner);
+                            self.leave(id, &set.owner, &connected);
+                        }
                     }
                     Write::Append(append) => {
                         self.enter(set.owner.clone(), append.id, &append.value);
@@ -295,6 +304,16 @@ impl History {
             }
         }
         self.connected = connected;
+    }
+
+    /// True if this set adds an archived message to a full inbox. The oldest then stay only in the archive
+    /// (`docs/promise.md`, "Offline messages").
+    fn may_displace(&self, set: &WriteSet) -> bool {
+        /// The limit is 1,000, but notifications count too.
+        const FULL: usize = 900;
+        let mut open = self.entries.keys().filter(|(owner, _)| *owner == set.owner);
+        set.writes.iter().any(|write| matches!(write, Write::Append(append) if append.contact.is_some()))
+            && open.nth(FULL).is_some()
     }
 
     /// These entries are recorded as handed to a client. They stay in the log for other clients.
