@@ -91,7 +91,7 @@ fn publishes(scene: &mut Scene, client: &str, id: &str, text: &str) -> Vec<Strin
     set(scene, client, "", &format!("<publish node='{NODE}'>{item}</publish>"))
 }
 
-/// Of two further items, only the first tells Francisco that he has missed some.
+/// Publishes two items. The first notification must tell Francisco of the gap. The second must not.
 fn learns_of_a_gap_once(scene: &mut Scene) {
     for (id, is_told) in [("d", true), ("e", false)] {
         scene.clear();

@@ -23,6 +23,12 @@ fn from_romeo(presence: &str) -> String {
     presence.replace("<presence ", &format!("<presence from='{ROMEO}' "))
 }
 
+/// Romeo asks to enter, with at most so many messages of the history.
+fn asks_to_enter(scene: &mut Scene, history: usize) {
+    let end = format!("'><history maxstanzas='{history}'/></x></presence>");
+    scene.arrives(&from_romeo(&join("romeo").replace("'/></presence>", &end)));
+}
+
 fn is_out(scene: &mut Scene) -> bool {
     let got = scene.take(A);
     got.iter().any(|got| got.contains("/romeo' type='unavailable'") && got.contains("code='333'"))
@@ -94,9 +100,7 @@ fn ended_stay_is_not_repeated_in_the_next() {
     let (mut scene, link) = room();
     scene.sends(A, &says("old"));
     scene.arrives(&from_romeo(&format!("<presence to='{R}/romeo' type='unavailable'/>")));
-    scene.arrives(&from_romeo(
-        &join("romeo").replace("'/></presence>", "'><history maxstanzas='0'/></x></presence>"),
-    ));
+    asks_to_enter(&mut scene, 0);
     scene.sends(A, &says("new"));
     scene.sent_unacknowledged();
     scene.hears(THERE, lost(link));
@@ -113,9 +117,7 @@ fn repeated_request_to_enter_skips_no_message() {
     let (mut scene, _) = room();
     scene.sends(A, &says("1"));
     scene.domain_dies(THERE);
-    scene.arrives(&from_romeo(
-        &join("romeo").replace("'/></presence>", "'><history maxstanzas='0'/></x></presence>"),
-    ));
+    asks_to_enter(&mut scene, 0);
     scene.sends(A, &says("2"));
     scene.passes(3);
     scene.reaches(THERE);
@@ -129,9 +131,7 @@ fn repeat_behind_a_new_request_is_stamped() {
     let (mut scene, _) = room();
     scene.sends(A, &says("1"));
     scene.sent_unacknowledged();
-    scene.arrives(&from_romeo(
-        &join("romeo").replace("'/></presence>", "'><history maxstanzas='0'/></x></presence>"),
-    ));
+    asks_to_enter(&mut scene, 0);
     scene.sends(A, &says("2"));
     assert_eq!(texts(&scene.sent_unacknowledged()), ["2"]);
     scene.domain_dies(THERE);
@@ -148,9 +148,7 @@ fn history_of_a_repeated_request_overtakes_no_message() {
     scene.sends(A, &says("1"));
     scene.sends(A, &says("2"));
     scene.domain_dies(THERE);
-    scene.arrives(&from_romeo(
-        &join("romeo").replace("'/></presence>", "'><history maxstanzas='1'/></x></presence>"),
-    ));
+    asks_to_enter(&mut scene, 1);
     scene.passes(3);
     scene.reaches(THERE);
     assert_eq!(texts(&all_sent(&mut scene)), ["1", "2"]);
