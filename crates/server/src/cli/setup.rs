@@ -53,15 +53,16 @@ pub(super) fn run(arguments: &SetupArguments, source: &ConfigSource, output: &Ou
         ));
     }
     output.progress(&format!("ordering a certificate for {domain}"));
-    let certificate = wait(&mut Terminal::new(config.control.socket.clone(), *output), domain)?;
+    let directory = config.acme.directory.as_deref().unwrap_or(LETS_ENCRYPT);
+    let certificate = wait(&mut Terminal::new(config.control.socket.clone(), *output), domain, directory)?;
     output.print(&certificate, |it| {
         vec![
             format!(
                 "{domain} has a trusted certificate until {}. It renews itself.",
                 it.expires.as_deref().unwrap_or_default()
             ),
-            format!("Create an account: stentor user create NAME@{domain}"),
-            "Open the console:  stentor console".to_owned(),
+            format!("Create an account: sudo stentor user create NAME@{domain}"),
+            "Open the console:  sudo stentor console".to_owned(),
         ]
     })
 }
@@ -126,7 +127,7 @@ fn replace(
 }
 
 /// Waits for the end of the order. After an earlier failure, it asks for a new one at once.
-fn wait(terminal: &mut Terminal, domain: &str) -> Result<CertificateEntry, Failure> {
+fn wait(terminal: &mut Terminal, domain: &str, directory: &str) -> Result<CertificateEntry, Failure> {
     let (show, begun) = (Show { domain: domain.to_owned() }, Instant::now());
     let failure = |entry: CertificateEntry| {
         entry.error.filter(|_| entry.next_order > Some(Context::timestamp(Context::now() + 2_000)))
@@ -141,7 +142,8 @@ fn wait(terminal: &mut Terminal, domain: &str) -> Result<CertificateEntry, Failu
         }
         if let Some(why) = failure(entry) {
             return Err(refused(format!(
-                "no certificate for {domain}: {why}. Check its DNS records and port 80, and try again"
+                "no certificate for {domain}: {why}. This machine must reach {directory}, and that authority must \
+                 reach port 80 here by the domain's DNS records. Check both, and try again"
             )));
         }
         #[expect(clippy::disallowed_methods, reason = "a command has no other work")]
