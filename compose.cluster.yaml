@@ -1,7 +1,7 @@
 # Three members of a cluster and their database, on one machine, to try out how members take over from each other:
 #
 #     docker compose --file compose.cluster.yaml up --detach
-#     docker compose --file compose.cluster.yaml exec a stentor user add juliet@example.org
+#     docker compose --file compose.cluster.yaml exec a stentor user create juliet@example.org
 #     docker compose --file compose.cluster.yaml kill b
 #
 # Clients reach the members at ports 5222, 5322 and 5422, and browsers at 5443, 5543 and 5643. For a cluster on several

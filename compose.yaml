@@ -1,7 +1,7 @@
 # One server. Put your domain below, then:
 #
 #     docker compose up --detach
-#     docker compose exec server stentor user add juliet@example.org
+#     docker compose exec server stentor user create juliet@example.org
 #
 # The volume also has the settings and certificates. docs/container.md explains how to change them.
 services:

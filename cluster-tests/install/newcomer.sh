@@ -149,16 +149,26 @@ apt-get purge --yes stentor >/dev/null
 dpkg --extract "$HERE"/first/*.deb "$HERE/image"
 install "$HERE/image/usr/bin/stentor" "$HERE/stentor-container" /usr/bin/
 
-step "README.md: the program alone"
-mkdir alone
-(cd alone && exec bash -ex -c "$(grep '^stentor init' "$HERE/README.md")") &
-alone=$!
-until (cd alone && stentor status); do
-    kill -0 $alone
-    sleep 0.2
-done
-(cd alone && stentor stop)
-wait $alone
+# alone START [COMMANDS]: starts a server in a new folder, and runs the commands there.
+alone() {
+    local folder server
+    folder=$(mktemp -d)
+    (cd "$folder" && exec bash -ex -c "$1") &
+    server=$!
+    until (cd "$folder" && stentor status); do
+        kill -0 $server
+        sleep 0.2
+    done
+    (cd "$folder" && bash -ex -c "${2-}" && stentor stop)
+    wait $server
+}
+
+step "README.md and try.md: the program alone"
+alone "$(grep '^stentor init' "$HERE/README.md")"
+commands=$(fenced sh try.md "Install only the program")
+# This world's sudo types the passwords.
+alone "$(sed -n '/^stentor init/,/ serve$/p' <<<"$commands")" "$(sed '1,/ serve$/d; s/^/sudo /' <<<"$commands")" >said
+grep '^http://127.0.0.1:5281/console/login/' said
 
 step "What the Dockerfile does, without an engine for containers"
 image() {

@@ -86,7 +86,8 @@ fn site(context: &Context) -> Answer<String> {
     let admin = &context.config().admin;
     match (admin.listen.first(), &admin.public_url) {
         (None, _) => Err(ControlError::not_configured(
-            "the console is off: write listen = [\"127.0.0.1:5281\"] below [admin], and restart the server",
+            "the console is off: write listen = [\"127.0.0.1:5281\"] below [admin], and restart the server. \
+             For Docker, see docs/container.md",
         )),
         _ if !admin.console => {
             Err(ControlError::not_configured("the console is off: admin.console is false"))

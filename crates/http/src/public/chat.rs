@@ -47,7 +47,7 @@ async fn redirect() -> HttpResponse {
 
 async fn page(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
     if !is_installed(&site) {
-        let text = "The chat for browsers is not installed: its folder lacks the files of Converse.js. The manual says how to get \
+        let text = "The chat for browsers is not installed: its folder lacks the files of Converse.js. docs/web.md says how to get \
                     them.\n";
         return answer(StatusCode::NOT_FOUND).content_type("text/plain; charset=utf-8").body(text);
     }
