@@ -3,10 +3,10 @@
 //! Each token has a rate, and so has each tenant. Wrong tokens count against their address, because each costs a question
 //! to the store. A token that was right lately is not held up by them, so a stranger behind the same proxy locks nobody out.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use stentor_xmpp::BareJid;
@@ -63,10 +63,6 @@ fn cost(per_second: u64) -> Duration {
     Duration::from_nanos(1_000_000_000 / per_second.max(1))
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Rates {
     pub(crate) fn new(per_second: u64) -> Self {
         Self {
@@ -79,32 +75,32 @@ impl Rates {
     }
 
     pub(crate) fn set(&self, per_second: u64) {
-        [&self.tokens, &self.tenants].into_iter().for_each(|it| lock(it).cost = cost(per_second));
+        [&self.tokens, &self.tenants].into_iter().for_each(|it| it.lock().cost = cost(per_second));
     }
 
     /// Counts a request of a caller who is limited to this domain.
     pub(crate) fn admit_tenant(&self, domain: &str, now: Instant) -> Answer<()> {
         let message = "this domain has sent too many requests; the setting is admin.requests_per_second_max";
-        lock(&self.tenants).spend(domain.to_owned(), now).ok_or_else(|| ControlError::too_many(message))
+        self.tenants.lock().spend(domain.to_owned(), now).ok_or_else(|| ControlError::too_many(message))
     }
 
     /// Counts a request to the page of an account. It takes nothing from the share of the domain's administrators.
     pub(crate) fn admit_owner(&self, account: &BareJid, now: Instant) -> Answer<()> {
         let message = "this account has sent too many requests";
-        lock(&self.owners).spend(account.clone(), now).ok_or_else(|| ControlError::too_many(message))
+        self.owners.lock().spend(account.clone(), now).ok_or_else(|| ControlError::too_many(message))
     }
 
     /// Counts a password that a caller tries for another person.
     pub(crate) fn admit_login_check(&self, holder: String, now: Instant) -> Answer<()> {
         let message = "too many logins were tried; try again";
-        lock(&self.login_checks).spend(holder, now).ok_or_else(|| ControlError::too_many(message))
+        self.login_checks.lock().spend(holder, now).ok_or_else(|| ControlError::too_many(message))
     }
 
     /// Decides about a request before its token is checked. The error is the reason, for the caller.
     pub(crate) fn admit(&self, text: &str, address: IpAddr, now: Instant) -> Result<(), &'static str> {
-        let (name, mut tokens) = (digest(text), lock(&self.tokens));
+        let (name, mut tokens) = (digest(text), self.tokens.lock());
         if !tokens.paid_at.contains_key(&name) {
-            let is_spent = lock(&self.addresses).is_spent(&address, now);
+            let is_spent = self.addresses.lock().is_spent(&address, now);
             return if is_spent { Err("too many wrong tokens have come from your address") } else { Ok(()) };
         }
         let message = "this token has sent too many requests; the setting is admin.requests_per_second_max";
@@ -113,10 +109,10 @@ impl Rates {
 
     /// Notes whether the token of an admitted request was right.
     pub(crate) fn checked(&self, text: &str, address: IpAddr, is_right: bool, now: Instant) {
-        let (name, mut tokens) = (digest(text), lock(&self.tokens));
+        let (name, mut tokens) = (digest(text), self.tokens.lock());
         if !is_right {
             tokens.paid_at.remove(&name);
-            lock(&self.addresses).charge(address, now);
+            self.addresses.lock().charge(address, now);
         } else if !tokens.paid_at.contains_key(&name) {
             tokens.charge(name, now);
         }

@@ -12,7 +12,7 @@ use actix_web::web::Payload;
 use futures_util::StreamExt as _;
 
 use crate::limits::{LARGE_RUNNING_MAX, RUNNING_MAX, SMALL_BODY_BYTES_MAX};
-use crate::rates::{Rates, lock};
+use crate::rates::Rates;
 use crate::{Answer, Caller, Context, ControlError};
 
 /// The rates and places of one member.
@@ -71,7 +71,7 @@ impl Pool {
 
     /// A holder gets a place while it has fewer than are free. Tenants leave a quarter of all places to the others.
     fn take(self: &Arc<Self>, caller: &Caller) -> Option<Place> {
-        let (holder, mut held) = (caller.holder(), lock(&self.held));
+        let (holder, mut held) = (caller.holder(), self.held.lock());
         let reserved = if caller.domain.is_some() { self.size.div_ceil(4) } else { 0 };
         let free = self.size.saturating_sub(reserved + held.values().sum::<usize>());
         let own = held.get(&holder).copied().unwrap_or_default();
@@ -84,7 +84,7 @@ impl Pool {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut held = lock(&self.pool.held);
+        let mut held = self.pool.held.lock();
         if let Some((holder, own @ 2..)) = held.remove_entry(&self.holder) {
             held.insert(holder, own - 1);
         }
@@ -168,7 +168,7 @@ mod tests {
             assert_eq!((tenants[0].len(), tenants[1].len(), all_of(None).len()), (first, second, left));
             drop(tenants);
             assert_eq!(all_of(None).len(), size.div_ceil(2));
-            assert!(lock(&pool.held).is_empty());
+            assert!(pool.held.lock().is_empty());
         }
     }
 }

@@ -3,8 +3,8 @@
 //! The entity stores a receipt with the stanza. Each submission also looks at the few receipts that follow its own in
 //! the order of their names, and has the old ones deleted. The names are digests, so all get their turn.
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ impl Repeatable {
         }
         let input = serde_json::to_string(input).map_err(ControlError::fault)?;
         let name = digest(&format!("{} {key}", entity.jid()));
-        if !UNDER_WAY.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone()) {
+        if !UNDER_WAY.lock().insert(name.clone()) {
             return Err(under_way());
         }
         Ok(Self { entity, receipt: Some((name, digest(&input))) })
@@ -113,7 +113,7 @@ impl Repeatable {
 impl Drop for Repeatable {
     fn drop(&mut self) {
         if let Some((name, _)) = &self.receipt {
-            UNDER_WAY.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
+            UNDER_WAY.lock().remove(name);
         }
     }
 }

@@ -5,10 +5,10 @@ use crate::error::{Error, Result};
 use crate::limits::{OVERLAP, PASSWORD_ROUNDS, PORTION_BYTES, PORTION_PIECES_MAX};
 use crate::report::Report;
 use crate::spool::{Spool, hash_of, json_of, kind_of, owner_key, rank, rank_of};
+use parking_lot::Mutex;
 use rusqlite::OptionalExtension;
 use sha1::Sha1;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use stentor_transfer::{Contents, Credentials, Kind, Known, Message, Owner, Piece, Portion};
 
 /// The portions of an owner, and what a second run compares. It takes 25 bytes of memory for each piece, and
@@ -36,10 +36,6 @@ pub struct Plan<'a> {
     taken: Option<usize>,
     /// The time of the last message without an id, and how often each text has come at that time.
     twins: (u64, HashMap<u64, u64>),
-}
-
-fn lock(spool: &Mutex<Spool>) -> MutexGuard<'_, Spool> {
-    spool.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A portion as JSON, in which most messages are as the spool has them.
@@ -108,7 +104,7 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// The temporary file has failed.
     pub fn new(spool: &'a Mutex<Spool>, owner: &Owner, now: u64) -> Result<Self> {
-        let locked = lock(spool);
+        let locked = spool.lock();
         let (key, known) = (owner_key(owner), locked.known(owner)?);
         let listed = locked.rows(owner, &(0..=u8::MAX))?;
         let (messages, repeated) = locked.messages(owner)?;
@@ -220,7 +216,7 @@ impl<'a> Plan<'a> {
         let Some(from) = self.taken else { return Ok(None) };
         let portion = Portion { source: self.source.clone(), from: from as u64, ..Portion::default() };
         let mut written = Written { portion, archived: 0, pieces: "[".to_owned() };
-        let (spool, mut texts) = (lock(self.spool), Texts::default());
+        let (spool, mut texts) = (self.spool.lock(), Texts::default());
         for (number, place) in self.rows.iter().skip(from).take(PORTION_PIECES_MAX).enumerate() {
             if written.pieces.len() >= PORTION_BYTES {
                 break;
@@ -253,7 +249,7 @@ impl<'a> Plan<'a> {
 
     /// The slot and the path of each file.
     pub fn files(&self) -> impl Iterator<Item = Result<(String, String)>> {
-        self.files.iter().filter_map(|place| match Texts::default().piece(&lock(self.spool), *place) {
+        self.files.iter().filter_map(|place| match Texts::default().piece(&self.spool.lock(), *place) {
             Ok(Piece::File { slot, path }) => Some(Ok((slot, path))),
             other => other.err().map(Err),
         })

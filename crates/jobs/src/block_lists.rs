@@ -3,8 +3,8 @@
 //! A notification only causes a fetch. So `retract`, `purge` and a lost notification need no code of their own. A list
 //! stays as it is while its source does not answer.
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use stentor_config::BlockListConfig;
@@ -37,18 +37,18 @@ pub struct BlockLists {
 impl BlockLists {
     /// Puts settings in force.
     pub fn configure(&self, sources: &[BlockListConfig]) {
-        sources.clone_into(&mut self.sources.lock().unwrap_or_else(PoisonError::into_inner));
+        sources.clone_into(&mut self.sources.lock());
         self.woken.notify_one();
     }
 
     fn sources(&self) -> Vec<BlockListConfig> {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.sources.lock().clone()
     }
 
     /// A host has got a notification from this address. Only that of a source counts.
     pub fn notified_by(&self, from: &Jid) {
         if self.sources().iter().any(|source| source.service == from.as_str()) {
-            self.notified.lock().unwrap_or_else(PoisonError::into_inner).insert(from.to_string());
+            self.notified.lock().insert(from.to_string());
             self.woken.notify_one();
         }
     }
@@ -173,7 +173,7 @@ impl Fetcher<'_> {
     /// Fetches the lists whose services have sent a notification, and those that are due.
     async fn fetch_all(&mut self, is_in_charge: bool) -> Answer<Duration> {
         let (lists, sources) = (&self.context.block_lists, self.context.block_lists.sources());
-        let notified = std::mem::take(&mut *lists.notified.lock().unwrap_or_else(PoisonError::into_inner));
+        let notified = std::mem::take(&mut *lists.notified.lock());
         let is_named = |name: &String| sources.iter().any(|source| source.name == *name);
         self.failures.retain(|name, _| is_in_charge && is_named(name));
         if is_in_charge && self.context.hosts().block_lists().is_some_and(|it| !it.lists.keys().all(is_named))

@@ -1,10 +1,11 @@
 //! The proxy for file transfers: XEP-0065, version 1.8.2, on SOCKS5 (RFC 1928). Two connections that name the same hash wait
 //! until a client of this server activates them. The proxy itself connects to nobody.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use sha1::{Digest, Sha1};
@@ -47,13 +48,9 @@ struct Places(Arc<Mutex<Vec<String>>>);
 
 struct Place(Places, String);
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Places {
     fn take(&self, holder: String, most: usize, most_of_all: usize) -> Option<Place> {
-        let mut all = locked(&self.0);
+        let mut all = self.0.lock();
         (all.len() < most_of_all && all.iter().filter(|it| **it == holder).count() < most).then(|| {
             all.push(holder.clone());
             Place(self.clone(), holder)
@@ -63,7 +60,7 @@ impl Places {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut all = locked(&self.0.0);
+        let mut all = self.0.0.lock();
         all.iter().position(|it| *it == self.1).map(|at| all.swap_remove(at));
     }
 }
@@ -99,7 +96,7 @@ impl Proxy {
         let Ok(Ok(name)) = timeout(WAITING_TIME, read_request(&mut socket)).await else { return };
         let (waiting, asked) = oneshot::channel();
         let is_party = {
-            let mut all = locked(&self.waiting);
+            let mut all = self.waiting.lock();
             let pair = all.entry(name).or_default();
             (pair.len() < 2).then(|| pair.push(waiting)).is_some()
         };
@@ -113,7 +110,7 @@ impl Proxy {
         } else {
             drop(asked);
         }
-        let mut all = locked(&self.waiting);
+        let mut all = self.waiting.lock();
         all.get_mut(&name).into_iter().for_each(|pair| pair.retain(|it| !it.is_closed()));
         if all.get(&name).is_some_and(Vec::is_empty) {
             all.remove(&name);
@@ -150,7 +147,7 @@ impl Proxy {
             StanzaError::new(Condition::ResourceConstraint).with_text(text)
         })?;
         let pair = {
-            let mut all = locked(&self.waiting);
+            let mut all = self.waiting.lock();
             match all.get(&name).map_or(0, Vec::len) {
                 0 => return Err(Condition::ItemNotFound.into()),
                 1 => return Err(Condition::NotAllowed.into()),
@@ -198,7 +195,7 @@ async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: P
         while let count @ 1.. = from.read(&mut chunk).await? {
             to.write_all(chunk.get(..count).unwrap_or_default()).await?;
             let until = {
-                let mut paid = locked(&paid);
+                let mut paid = paid.lock();
                 // A timer is a little late, and that must not count.
                 let earliest = Instant::now().checked_sub(Duration::from_millis(100)).unwrap_or(*paid);
                 *paid = earliest.max(*paid) + Duration::from_secs_f64(count as f64 / bytes_per_second as f64);
@@ -209,7 +206,7 @@ async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: P
         to.shutdown().await
     };
     let silence = async {
-        while let Some(end) = { Some(*locked(&paid) + IDLE_TIME).filter(|end| *end > Instant::now()) } {
+        while let Some(end) = { Some(*paid.lock() + IDLE_TIME).filter(|end| *end > Instant::now()) } {
             sleep_until(end).await;
         }
     };

@@ -1,6 +1,7 @@
 //! The trait of jobs, and the one loop that runs each of them.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use parking_lot::Mutex;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -50,7 +51,7 @@ pub struct Statuses(Mutex<Vec<Weak<Mutex<Status>>>>);
 impl Statuses {
     /// The status of each job that runs.
     pub fn all(&self) -> Vec<Status> {
-        lock(&self.0).iter().filter_map(Weak::upgrade).map(|status| lock(&status).clone()).collect()
+        self.0.lock().iter().filter_map(Weak::upgrade).map(|status| status.lock().clone()).collect()
     }
 }
 
@@ -71,17 +72,17 @@ impl Context {
     /// Runs one job. The member that owns the address is in charge. Without an address, each member does its own part.
     pub(crate) async fn run(&self, name: &str, address: Option<&str>, mut job: impl Job) {
         let status = Arc::new(Mutex::new(Status { name: name.to_owned(), ..Status::default() }));
-        lock(&self.statuses.0).retain(|status| status.strong_count() > 0);
-        lock(&self.statuses.0).push(Arc::downgrade(&status));
+        self.statuses.0.lock().retain(|status| status.strong_count() > 0);
+        self.statuses.0.lock().push(Arc::downgrade(&status));
         loop {
             let is_in_charge = match address {
                 Some(address) => is_in_charge(&self.administration, address).await,
                 None => true,
             };
-            lock(&status).is_in_charge = is_in_charge;
+            status.lock().is_in_charge = is_in_charge;
             let round = if is_in_charge { job.round().await } else { job.stand_by().await };
             let is_first = {
-                let mut status = lock(&status);
+                let mut status = status.lock();
                 status.ended = Some(Self::timestamp(Self::now()));
                 std::mem::replace(&mut status.error, round.as_ref().err().map(ToString::to_string)).is_none()
             };
@@ -100,8 +101,4 @@ impl Context {
 /// several domains asks for each.
 pub(crate) async fn is_in_charge(administration: &Administration, address: &str) -> bool {
     administration.is_in_charge_of(address).await
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,8 @@
 //! Makes the calls to push services for which accounts ask. The accounts repeat them.
 
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use stentor_config::Config;
 use stentor_entities::protocol::Internal;
@@ -44,11 +45,11 @@ impl PushApps {
 
     /// Puts the apps of a reload in force.
     pub fn replace(&self, table: AppTable) {
-        *self.table.write().unwrap_or_else(PoisonError::into_inner) = table;
+        *self.table.write() = table;
     }
 
     fn app(&self, name: &str) -> Option<Arc<App>> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner).0.get(name).cloned()
+        self.table.read().0.get(name).cloned()
     }
 
     /// The public key of an app for Web Push.
@@ -58,7 +59,7 @@ impl PushApps {
 
     /// The service's answer, if it has not accepted this member's last notification for the app.
     pub fn refusal(&self, name: &str) -> Option<String> {
-        self.refusals.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+        self.refusals.read().get(name).cloned()
     }
 
     /// Makes one call. Returns the meaning of the answer, and the answer in words.
@@ -67,7 +68,7 @@ impl PushApps {
             return (Verdict::Later(0), "a reload has removed the app".to_owned());
         };
         let Outcome { verdict, answer } = app.send(to, notification).await;
-        let mut refusals = self.refusals.write().unwrap_or_else(PoisonError::into_inner);
+        let mut refusals = self.refusals.write();
         if matches!(verdict, Verdict::Accepted | Verdict::Gone) {
             refusals.remove(&to.app);
         } else if refusals.insert(to.app.clone(), answer.clone()).is_none() {

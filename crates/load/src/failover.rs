@@ -7,7 +7,8 @@ mod client;
 mod field;
 mod outcome;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::check::Arrivals;
@@ -63,11 +64,6 @@ impl Flow {
     fn under_way(&self) -> u64 {
         self.arrivals.lost(self.sent).saturating_sub(self.refused)
     }
-}
-
-/// Locks a flow, also after a panic of another task: the counts of a flow are valid at any moment.
-fn locked(flow: &Mutex<Flow>) -> std::sync::MutexGuard<'_, Flow> {
-    flow.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pair {
@@ -135,7 +131,7 @@ impl Group for Pair {
 
     fn settle_accounts(&mut self, run: &Run) {
         for ((flow, from), to) in self.flows.iter().zip(self.accounts).zip(self.accounts.iter().rev()) {
-            let flow = locked(flow);
+            let flow = flow.lock();
             if flow.under_way() > 0 {
                 Tally::add(&run.tally.lost, flow.under_way());
                 let (from, to) = (run.target.bare_jid(from), run.target.bare_jid(*to));

@@ -1,8 +1,9 @@
 //! The client's side of SCRAM (RFC 5802, RFC 7677) without channel binding. User names and passwords are used without
 //! SASLprep, which would not change them: the generator's accounts are plain ASCII.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -111,12 +112,12 @@ impl KeyCache {
         iterations: u32,
     ) -> Result<Arc<Keys>, ScramError> {
         let name = (hash, password.to_owned(), salt.to_owned(), iterations);
-        if let Some(keys) = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&name) {
+        if let Some(keys) = self.0.lock().get(&name) {
             return Ok(keys.clone());
         }
         let salt = BASE64.decode(salt).map_err(|_| ScramError::Malformed)?;
         let keys = Arc::new(Keys::derive(hash, password, &salt, iterations));
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(name, keys.clone());
+        self.0.lock().insert(name, keys.clone());
         Ok(keys)
     }
 }

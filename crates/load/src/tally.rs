@@ -1,8 +1,8 @@
 //! The counters of a run.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -97,11 +97,11 @@ impl Tally {
 
     pub(crate) fn latency(&self, latency: Duration) {
         let microseconds = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-        self.latency.lock().unwrap_or_else(PoisonError::into_inner).saturating_record(microseconds.max(1));
+        self.latency.lock().saturating_record(microseconds.max(1));
     }
 
     pub(crate) fn error(&self, error: &LinkError) {
-        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut errors = self.errors.lock();
         let mut common = error.in_common();
         let mut text = error.to_string();
         if errors.len() >= ERROR_TEXTS_MAX && !errors.contains_key(&common) {
@@ -111,11 +111,11 @@ impl Tally {
     }
 
     pub(crate) fn errors(&self) -> BTreeMap<String, u64> {
-        self.errors.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.errors.lock().values().cloned().collect()
     }
 
     pub(crate) fn latencies(&self) -> Histogram<u64> {
-        self.latency.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.latency.lock().clone()
     }
 }
 

@@ -11,9 +11,10 @@ use futures_util::StreamExt;
 use mongodb::bson::{Document, RawDocumentBuf, Timestamp, doc};
 use mongodb::options::{ClientOptions, ServerAddress, Tls, TlsOptions};
 use mongodb::{Client, ClientSession, Database};
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 use stentor_store::Outage;
 use tokio::runtime::{Builder, Handle};
@@ -75,11 +76,6 @@ pub(crate) fn milliseconds(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The locked values are always consistent, so a panic in another thread does no harm.
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Connection {
     /// Connects and logs in. Waits for an unreachable database as long as [`MongoConfig::patience`].
     pub(crate) fn open(config: &MongoConfig) -> Result<Self, Trouble> {
@@ -130,7 +126,7 @@ impl Connection {
 
     /// Later reads of this server see everything up to this time.
     pub(crate) fn saw(&self, time: Option<Timestamp>) {
-        let mut newest = locked(&self.newest);
+        let mut newest = self.newest.lock();
         *newest = time.map_or(*newest, |time| time.max(*newest));
     }
 
@@ -169,7 +165,7 @@ impl Connection {
     /// Sends a `find` to the store's database, and reads all its documents.
     pub(crate) fn find(&self, mut command: Document, level: Level, time: Duration) -> Call<Found> {
         let concern = match level {
-            Level::Committed => doc! { "level": "majority", "afterClusterTime": *locked(&self.newest) },
+            Level::Committed => doc! { "level": "majority", "afterClusterTime": *self.newest.lock() },
             Level::Snapshot(at) => doc! { "level": "snapshot", "atClusterTime": at },
             Level::Confirmed => doc! { "level": "linearizable" },
         };

@@ -2,7 +2,7 @@
 //! A transaction over several shards would cost twice as much.
 
 use crate::cluster::Cluster;
-use crate::connection::{Level, locked};
+use crate::connection::Level;
 use crate::heads::{Known, Tenure};
 use crate::layout::Holder;
 use crate::limits::{ANSWER_TIME_MAX, BATCH_INTERVAL_MAX, BATCH_SHARDS_MAX};
@@ -211,7 +211,7 @@ impl MongoLane {
         let prepare = |(at, _): &(usize, u16)| {
             let job = jobs.get(*at)?;
             let tenure = self.tenure(job, table)?;
-            Some((&job.writes, tenure, locked(&self.target.heads).take(&job.writes.keys, tenure)))
+            Some((&job.writes, tenure, self.target.heads.lock().take(&job.writes.keys, tenure)))
         };
         let owners: Vec<_> = groups.iter().map(prepare).collect();
         let plans =
@@ -234,7 +234,7 @@ impl MongoLane {
 
     /// Records the results of a committed transaction.
     fn apply(&self, verdicts: Verdicts, jobs: &mut [Job<'_>]) {
-        let mut heads = locked(&self.target.heads);
+        let mut heads = self.target.heads.lock();
         for (at, verdict) in verdicts {
             let Some(job) = jobs.get_mut(at) else { continue };
             job.result =

@@ -27,7 +27,7 @@ impl Routers {
 
     /// The servers to which a call may go now.
     pub(crate) fn choice(&self) -> SelectionCriteria {
-        let avoided = locked(&self.avoided).clone();
+        let avoided = self.avoided.lock().clone();
         if avoided.is_empty() {
             return ReadPreference::Primary.into();
         }
@@ -63,7 +63,7 @@ impl Routers {
     }
 
     fn avoid(&self, routers: Vec<ServerAddress>) {
-        let mut avoided = locked(&self.avoided);
+        let mut avoided = self.avoided.lock();
         if *avoided != routers {
             let names: Vec<_> = routers.iter().map(ToString::to_string).collect();
             tracing::debug!(avoided = names.join(","), "changed the routers in use");

@@ -2,7 +2,7 @@
 
 use crate::cluster::{self, KEY};
 use crate::config::{MongoConfig, MongoError};
-use crate::connection::{Connection, Level, locked};
+use crate::connection::{Connection, Level};
 use crate::fence::Fence;
 use crate::heads::Heads;
 use crate::lane::MongoLane;
@@ -36,12 +36,12 @@ pub(crate) struct Target {
 impl Target {
     /// One caller now and then reads it again. The others do not wait for that.
     pub(crate) fn placement(&self) -> Arc<Placement> {
-        let mut kept = locked(&self.placement);
+        let mut kept = self.placement.lock();
         if kept.1.is_some_and(|due| due <= Instant::now()) {
             kept.1 = Some(Instant::now() + PLACEMENT_TIMES.0);
             drop(kept);
             let chunks = placement::chunks(&self.connection);
-            kept = locked(&self.placement);
+            kept = self.placement.lock();
             match chunks {
                 Ok(chunks) => kept.0 = Arc::new(Placement::of(&chunks)),
                 Err(trouble) => tracing::debug!(%trouble, "could not read which slots are on which shard"),

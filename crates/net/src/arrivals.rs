@@ -6,10 +6,11 @@ use crate::proxy_protocol::{self, BadHeader};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 use stentor_runtime::{Rarely, Runtime};
 use tokio::net::{TcpListener, TcpStream};
@@ -115,7 +116,7 @@ impl<'l> Arrivals<'l> {
                 if !proxy_protocol::is_next(&socket).await {
                     return serve(socket, load);
                 }
-                let unsaid = unexpected.lock().unwrap_or_else(PoisonError::into_inner).happened(Instant::now());
+                let unsaid = unexpected.lock().happened(Instant::now());
                 if let Some(unsaid) = unsaid {
                     let port = socket.local_addr().map(|address| address.port()).ok();
                     tracing::warn!(%address, port, unsaid, "a PROXY header came from no load balancer of this port; closed the connection");

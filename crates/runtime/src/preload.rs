@@ -3,8 +3,9 @@
 
 use crate::limits::{OWNERS_PAGE, WAKE_AGAIN, WAKE_ATTEMPTS_MAX, WAKING_MAX};
 use crate::start::{Administration, Shared};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use stentor_engine::{Command, Key, Reply, Slot};
 use stentor_store::{Having, List, Mark};
 use tokio::sync::Notify;
@@ -19,20 +20,16 @@ pub(crate) struct Waking {
 }
 
 impl Waking {
-    fn lock(&self) -> MutexGuard<'_, (BTreeSet<Slot>, bool)> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds slots. Returns whether the caller must start the task.
     fn add(&self, slots: impl IntoIterator<Item = Slot>) -> bool {
-        let mut waking = self.lock();
+        let mut waking = self.slots.lock();
         waking.0.extend(slots);
         !waking.0.is_empty() && !std::mem::replace(&mut waking.1, true)
     }
 
     /// Takes all slots. `None` if there are none, and the task ends.
     fn next(&self) -> Option<Vec<Slot>> {
-        let mut waking = self.lock();
+        let mut waking = self.slots.lock();
         let slots: Vec<Slot> = std::mem::take(&mut waking.0).into_iter().collect();
         waking.1 = !slots.is_empty();
         waking.1.then_some(slots)

@@ -5,9 +5,10 @@ use crate::level::Raising;
 use crate::local::Local;
 use crate::start::{Administration, Derive};
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use stentor_cluster::arbiter::Driver;
 use stentor_cluster::wire::Source;
 use stentor_engine::{Ask, Command, Event};
@@ -41,7 +42,7 @@ impl Settings {
     }
 
     pub(crate) fn replace(&self, next: impl FnOnce(&Hosts) -> Hosts) {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         self.hosts.store(Arc::new(next(&self.hosts())));
         self.generation.fetch_add(1, Ordering::Release);
     }

@@ -1,9 +1,10 @@
 //! One interpreter for each script and thread. The top of the file runs anew with each call, so no variable outlives
 //! one, and a call has the same result on every thread and member.
 
+use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use mlua::chunk::{ChunkMode, Compiler};
@@ -230,7 +231,7 @@ impl Program for Luau {
     }
 
     fn log(&self, owner: &str, is_failure: bool, line: &str) {
-        let (since, lines, unsaid) = &mut *self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let (since, lines, unsaid) = &mut *self.logged.lock();
         if since.elapsed() >= Duration::from_secs(1) {
             (*since, *lines) = (Instant::now(), 0);
         }

@@ -1,7 +1,8 @@
 //! The configuration of a running server, and its reload.
 
+use parking_lot::Mutex;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_admin::operations::process::Warning;
@@ -103,7 +104,7 @@ impl Server {
             .load()
             .map_err(|failure| ControlError { mistakes: failure.mistakes, ..refused(failure.message) })?;
         // Nothing below leaves the configuration half changed.
-        let mut config = self.config.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut config = self.config.lock();
         let changes = Config::diff(&config, &loaded.config);
         let next = config.reloaded(&loaded.config);
         let table = wiring::Table(self.connections.services.administration.clone());
@@ -147,7 +148,7 @@ impl Server {
         loaded.warnings.log();
         self.log_reload(&changes);
         let waiting = changes.needs_restart.iter().map(|change| change.setting.clone());
-        *self.waiting.lock().unwrap_or_else(PoisonError::into_inner) = waiting.collect();
+        *self.waiting.lock() = waiting.collect();
         Ok((ReloadReport { changes, warnings: loaded.warnings.lines(), concerns: Vec::new() }, hosts, derive))
     }
 
@@ -170,7 +171,7 @@ impl Server {
         loop {
             self.connections.jobs.keeper.changed.notified().await;
             // A reload must not come between.
-            self.renew_federation(&self.config.lock().unwrap_or_else(PoisonError::into_inner));
+            self.renew_federation(&self.config.lock());
         }
     }
 
@@ -209,11 +210,11 @@ impl Server {
 
 impl Process for Server {
     fn config(&self) -> Arc<Config> {
-        Arc::clone(&self.config.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.config.lock())
     }
 
     fn waiting(&self) -> Vec<String> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.waiting.lock().clone()
     }
 
     fn warnings(&self) -> Vec<Warning> {

@@ -2,11 +2,12 @@
 
 use crate::backend::Fault;
 use crate::format::{Format, LevelError, Numbering};
+use parking_lot::Mutex;
 use std::fs::{self, File, Permissions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use stentor_engine::FormatLevel;
 use stentor_files::{create_folder, sync_folder};
 
@@ -146,7 +147,7 @@ impl MarkerFile {
             self.write(level).map_err(failed)?;
             tracing::info!(format = FORMATS.number(level), "migrated the store to a new format");
         }
-        *self.level.lock().unwrap_or_else(PoisonError::into_inner) = level;
+        *self.level.lock() = level;
         Ok(())
     }
 
@@ -166,11 +167,11 @@ impl MarkerFile {
 
 impl Format for MarkerFile {
     fn level(&self) -> Result<FormatLevel, Fault> {
-        Ok(*self.level.lock().unwrap_or_else(PoisonError::into_inner))
+        Ok(*self.level.lock())
     }
 
     fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
-        let mut known = self.level.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.level.lock();
         self.write(level).map_err(Fault::from)?;
         *known = level;
         Ok(())

@@ -2,7 +2,7 @@
 //! the store. So a program that knows nothing of levels refuses a later one too.
 
 use crate::backend::Fault;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use stentor_engine::{FormatLevel, MemberInfo};
 
 /// Reads and changes the level of a store. All calls block.
@@ -80,11 +80,11 @@ impl Default for Volatile {
 
 impl Format for Volatile {
     fn level(&self) -> Result<FormatLevel, Fault> {
-        Ok(*self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        Ok(*self.0.lock())
     }
 
     fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = level;
+        *self.0.lock() = level;
         Ok(())
     }
 }

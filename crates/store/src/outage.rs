@@ -1,7 +1,7 @@
 //! Logs an outage of a database once for all connections: its start, a reminder each minute, and its end.
 
+use parking_lot::Mutex;
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The time between two warnings about one outage.
@@ -16,7 +16,7 @@ pub struct Outage(Mutex<State>);
 impl Outage {
     /// A connection has failed several times in a row. The first of these calls began at `since`.
     pub fn failed(&self, trouble: &dyn Display, since: Instant) {
-        let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).fail(since, Instant::now());
+        let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::warn!(reason = %trouble, seconds, "the database failed to answer; trying again");
         }
@@ -24,7 +24,7 @@ impl Outage {
 
     /// Such a connection has got an answer.
     pub fn ended(&self) {
-        let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).end(Instant::now());
+        let lasted = self.0.lock().end(Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::info!(seconds, "the database answers again");
         }

@@ -1,8 +1,8 @@
 //! A bounded queue between threads. A consumer takes many items in one go.
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::cmp::Ordering;
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// A queue with a limit for the number of items, and one for their weight in bytes. Producers never wait.
@@ -73,7 +73,7 @@ impl<T> Queue<T> {
         weight: usize,
         item: T,
     ) -> Result<(), (NotTaken, T)> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.is_closed {
             return Err((NotTaken::Closed, item));
         }
@@ -97,7 +97,7 @@ impl<T> Queue<T> {
 
     /// Wakes the consumer that a quiet item has left asleep.
     pub(crate) fn flush(&self) {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.owes_wake {
             self.wake_one(state);
         }
@@ -105,7 +105,7 @@ impl<T> Queue<T> {
 
     /// Sets the number of items at which one consumer is woken. It is one at first.
     pub(crate) fn want(&self, count: usize) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.wanted = count;
         if state.items.len() >= count {
             self.wake_one(state);
@@ -114,30 +114,30 @@ impl<T> Queue<T> {
 
     /// Waits for the items that are [wanted](Queue::want), at most `until` then.
     pub(crate) fn wait(&self, until: Option<Instant>) -> Woken {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         loop {
             let left = until.map(|until| until.saturating_duration_since(Instant::now()));
-            state = match left {
+            match left {
                 _ if state.is_closed => return Woken::Closed,
                 _ if state.items.len() >= state.wanted => return Woken::Filled,
                 Some(Duration::ZERO) => return Woken::Late,
-                Some(left) => self.filled.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0,
-                None => self.filled.wait(state).unwrap_or_else(PoisonError::into_inner),
-            };
+                Some(left) => _ = self.filled.wait_for(&mut state, left),
+                None => self.filled.wait(&mut state),
+            }
         }
     }
 
     /// When the last item was added that did not end a [`Queue::wait`].
     pub(crate) fn last_joined(&self) -> Option<Instant> {
-        self.lock().joined
+        self.state.lock().joined
     }
 
     /// Moves up to `most` items to the end of `into`. If `waits` is set, waits for the first item. Returns the
     /// producers that were refused and may try again. `None` once the queue is closed and empty.
     pub(crate) fn take(&self, most: usize, waits: bool, into: &mut Vec<T>) -> Option<Vec<u16>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         while waits && state.items.is_empty() && !state.is_closed {
-            state = self.filled.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.filled.wait(&mut state);
         }
         if state.items.is_empty() && state.is_closed {
             return None;
@@ -157,12 +157,12 @@ impl<T> Queue<T> {
 
     /// Closes the queue for producers. Waiting items can still be taken.
     pub(crate) fn close(&self) {
-        self.lock().is_closed = true;
+        self.state.lock().is_closed = true;
         self.filled.notify_all();
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.lock().items.len()
+        self.state.lock().items.len()
     }
 
     /// Releases the lock first, so that the consumer need not wait for it.
@@ -170,11 +170,6 @@ impl<T> Queue<T> {
         state.owes_wake = false;
         drop(state);
         self.filled.notify_one();
-    }
-
-    /// The state is always consistent, so a panic in another thread does no harm.
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

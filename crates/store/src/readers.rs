@@ -11,7 +11,8 @@ use crate::limits::{
 };
 use crate::queue::{Queue, Woken};
 use crate::store::{Arbiters, Question, shielded};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use stentor_engine::{Key, Query, Rows};
 
@@ -146,12 +147,12 @@ impl Pool {
     pub(crate) fn run(&self, arbiters: &Arbiters) {
         while let Some(questions) = self.next_batch(arbiters) {
             // No thread uses more than one reader, so there is one.
-            let Some((reader, _)) = locked(&self.idle).pop() else { return };
+            let Some((reader, _)) = self.idle.lock().pop() else { return };
             answer(&*reader, questions);
-            locked(&self.idle).push((reader, Some(Instant::now())));
+            self.idle.lock().push((reader, Some(Instant::now())));
         }
         // An engine is only closed when its readers are dropped.
-        drop(locked(&self.idle).pop());
+        drop(self.idle.lock().pop());
     }
 
     /// Waits for questions. A single question is asked at once. When many arrive, those of a moment are gathered.
@@ -161,7 +162,7 @@ impl Pool {
     )]
     fn next_batch(&self, arbiters: &Arbiters) -> Option<Vec<Question>> {
         let mut taken = Vec::new();
-        let last = (self.together_max > 1).then(|| locked(&self.last));
+        let last = (self.together_max > 1).then(|| self.last.lock());
         while last.is_some() {
             self.disconnect_spare();
             if self.questions.wait(Some(Instant::now() + SPARE_CONNECTION_TIME / 4)) != Woken::Late {
@@ -170,7 +171,7 @@ impl Pool {
         }
         arbiters.room(self.questions.take(self.together_max, true, &mut taken)?);
         let Some(mut last) = last else { return Some(taken) };
-        let is_busy = last.1 >= GATHER_FROM || locked(&self.idle).len() < self.count;
+        let is_busy = last.1 >= GATHER_FROM || self.idle.lock().len() < self.count;
         let rest = self.gather_time.saturating_sub(last.0.elapsed());
         let room = self.together_max - taken.len();
         if is_busy && room > 0 && !rest.is_zero() {
@@ -183,17 +184,12 @@ impl Pool {
 
     /// Closes the connections that were not needed for a while, except for the one that is used next.
     fn disconnect_spare(&self) {
-        for (reader, used) in locked(&self.idle).iter_mut().rev().skip(1) {
+        for (reader, used) in self.idle.lock().iter_mut().rev().skip(1) {
             if used.take_if(|used| used.elapsed() >= SPARE_CONNECTION_TIME).is_some() {
                 shielded(|| reader.disconnect());
             }
         }
     }
-}
-
-/// The locked values are always consistent, so a panic in another thread does no harm.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Gives each question exactly one reply, even if the engine panics.

@@ -10,10 +10,11 @@ use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
 use crate::readers::Readers;
 use crate::{sweeper, writer};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use stentor_engine::{CommitError, Epoch, Histogram, Key, Query, Refused, Rows, Write, WriteSet};
 
@@ -213,7 +214,7 @@ pub(crate) struct Arbiters {
 impl Arbiters {
     /// The receiver of results for an arbiter.
     pub(crate) fn get(&self, arbiter: u16) -> Option<Arc<dyn Completion>> {
-        let completions = self.completions.read().unwrap_or_else(PoisonError::into_inner);
+        let completions = self.completions.read();
         completions.get(usize::from(arbiter)).cloned().flatten()
     }
 
@@ -300,7 +301,7 @@ impl Store {
 
     /// Sets the receiver of an arbiter's results. Must be called before its first write.
     pub fn register(&self, arbiter: u16, completion: Arc<dyn Completion>) {
-        let mut completions = self.inner.arbiters.completions.write().unwrap_or_else(PoisonError::into_inner);
+        let mut completions = self.inner.arbiters.completions.write();
         let at = usize::from(arbiter);
         if completions.len() <= at {
             completions.resize_with(at + 1, || None);
@@ -376,7 +377,7 @@ impl Store {
     /// engine. This blocks.
     pub fn close(&self) {
         self.inner.close();
-        let threads = std::mem::take(&mut *self.inner.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        let threads = std::mem::take(&mut *self.inner.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
                 tracing::error!("a thread of the store panicked");
@@ -393,7 +394,7 @@ impl Store {
     }
 
     fn lister(&self) -> MutexGuard<'_, Box<dyn Reader>> {
-        self.inner.lister.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lister.lock()
     }
 
     pub(crate) fn batches(&self) -> &AtomicU64 {
@@ -402,14 +403,14 @@ impl Store {
 
     /// Runs `read` with the reader for exports, on the caller's thread.
     pub(crate) fn with_reader<R>(&self, read: impl FnOnce(&dyn Reader) -> R) -> R {
-        read(&**self.inner.exporter.lock().unwrap_or_else(PoisonError::into_inner))
+        read(&**self.inner.exporter.lock())
     }
 }
 
 impl Inner {
     fn start(&self, name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), OpenError> {
         let thread = thread::Builder::new().name(name.to_owned()).spawn(run)?;
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner).push(thread);
+        self.threads.lock().push(thread);
         Ok(())
     }
 

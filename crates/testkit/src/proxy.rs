@@ -1,9 +1,10 @@
 //! A TCP proxy that can cut connections. The client then sees a lost connection and not a closed stream. The proxy
 //! can also hold back the data that clients send, and forward it later.
 
+use parking_lot::Mutex;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
@@ -83,13 +84,13 @@ impl Proxy {
     /// contains `first`. The connections stay open. Later connections are accepted, but wait until
     /// [`Proxy::restore`].
     pub fn keep_from(&self, first: &'static [u8]) {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.kept.lock().clear();
         self.link.send_modify(|link| *link = Link { is_up: false, kept_from: Some(first), ..*link });
     }
 
     /// The data of all connections that was held back since [`Proxy::keep_from`].
     pub fn kept(&self) -> Vec<u8> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.kept.lock().clone()
     }
 
     /// Forwards the data that was held back on those connections where it contains the text of [`Proxy::keep_from`].
@@ -179,7 +180,7 @@ async fn pass(
 
 /// Stores `bytes` if data is already held back, or if they contain `first`. Returns whether they were stored.
 fn is_kept(bytes: &[u8], first: &[u8], kept: &Kept) -> bool {
-    let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut kept = kept.lock();
     let is_kept = !kept.is_empty() || contains(bytes, first);
     if is_kept {
         kept.extend(bytes);

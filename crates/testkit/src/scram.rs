@@ -1,8 +1,8 @@
 //! SCRAM-SHA-256 (RFC 7677) for a client that can also make mistakes. `crates/auth/tests/it/oracle.rs` compares our
 //! SCRAM with another implementation.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -87,7 +87,7 @@ pub fn finish(challenge: &str, local: &str, password: &str, binding: &Binding) -
 fn salted(password: &str, salt: &[u8], iterations: u32) -> [u8; 32] {
     type Of = (String, Vec<u8>, u32);
     static KNOWN: Mutex<BTreeMap<Of, [u8; 32]>> = Mutex::new(BTreeMap::new());
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     let derive = || pbkdf2_hmac_array::<Sha256, 32>(password.as_bytes(), salt, iterations);
     *known.entry((password.to_owned(), salt.to_owned(), iterations)).or_insert_with(derive)
 }

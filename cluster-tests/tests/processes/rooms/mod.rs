@@ -5,9 +5,9 @@ mod desktop;
 mod large;
 mod members;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use stentor_cluster_tests::driver::{Driver, Login, Program};
 use stentor_cluster_tests::install::{CLIENTS, Missing};
 use stentor_testkit::process;
@@ -20,7 +20,7 @@ type Result<T = ()> = std::result::Result<T, String>;
 static ALONE: Mutex<()> = Mutex::new(());
 
 fn alone() -> MutexGuard<'static, ()> {
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+    ALONE.lock()
 }
 
 /// The people, each with another client. The first one creates the room.

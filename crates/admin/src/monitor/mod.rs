@@ -7,8 +7,9 @@ mod concerns;
 mod sampler;
 mod shared;
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -79,14 +80,10 @@ impl Monitor {
         self.jobs.answer_member(question, self.report(&self.jobs.administration)).await
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) async fn report(&self, administration: &Administration) -> Report {
         self.begin();
         let (_, _, sessions) = administration.count().await;
-        let state = self.state();
+        let state = self.state.lock();
         Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_seconds: self.started.elapsed().as_secs(),
@@ -101,19 +98,19 @@ impl Monitor {
 
     /// Makes the next overview look again.
     pub(crate) fn forget(&self) {
-        self.state().seen = None;
+        self.state.lock().seen = None;
     }
 
     /// The slots of each member at each step, the oldest first.
     pub(crate) fn slots(&self) -> Vec<BTreeMap<String, u64>> {
-        self.state().slots.iter().cloned().collect()
+        self.state.lock().slots.iter().cloned().collect()
     }
 
     /// Keeps the new samples of these members. Returns the samples of all others that have reported lately, each with
     /// the number of steps since then. No clock of another member is needed for that.
     pub(crate) fn merge(&self, fresh: impl Iterator<Item = (u64, Vec<Sample>)>) -> Vec<(usize, Vec<Sample>)> {
         let steps = |since: &Instant| since.elapsed().div_duration_f64(HISTORY_STEP) as usize;
-        let others = &mut self.state().others;
+        let others = &mut self.state.lock().others;
         others.extend(fresh.map(|(member, samples)| (member, (Instant::now(), samples))));
         others.retain(|_, (since, _)| steps(since) < HISTORY_STEPS);
         others.values().map(|(since, samples)| (steps(since), samples.clone())).collect()
@@ -124,7 +121,7 @@ impl Context {
     /// What needs attention now, at this process and in the store.
     pub(crate) async fn concerns(&self) -> Vec<Concern> {
         let (own, shared) = tokio::join!(concerns::find(self), shared::find(self));
-        let mut state = self.monitor.state();
+        let mut state = self.monitor.state.lock();
         let all = [own, state.work.clone(), shared].concat();
         state.seen = Some((Instant::now(), all.clone()));
         all
@@ -132,7 +129,7 @@ impl Context {
 
     /// The same, but it may be some seconds old. The console asks every second.
     pub(crate) async fn recent_concerns(&self) -> Vec<Concern> {
-        let seen = self.monitor.state().seen.clone();
+        let seen = self.monitor.state.lock().seen.clone();
         match seen.filter(|(at, _)| at.elapsed() < HISTORY_STEP * CONCERN_STEPS as u32) {
             Some((_, concerns)) => concerns,
             None => self.concerns().await,

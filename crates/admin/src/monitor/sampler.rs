@@ -72,7 +72,7 @@ impl Monitor {
             {
                 let (found, work) = (concerns::find(&context).await, concerns::work(first, last));
                 let unreachable = concerns::unreachable(&context);
-                let mut state = monitor.state();
+                let mut state = monitor.state.lock();
                 (state.concerns, state.work, state.unreachable) =
                     ([found, work.clone()].concat(), work, unreachable);
             }
@@ -81,7 +81,7 @@ impl Monitor {
             let now = Counters::of(administration);
             let sample = past.back().map(|before| now.sample(before, sessions as u64)).unwrap_or_default();
             let slots = context.cluster.as_ref().map(|cluster| slots_by_name(&cluster.table()));
-            let mut state = monitor.state();
+            let mut state = monitor.state.lock();
             push(&mut past, now);
             push(&mut state.samples, sample);
             push(&mut state.slots, slots.unwrap_or_default());

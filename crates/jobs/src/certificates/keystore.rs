@@ -1,9 +1,10 @@
 //! The stored certificates, as one member has them. It reads a change when the member that made it asks it to. If that
 //! question is lost, the worker finds the change within a minute.
 
+use parking_lot::{RwLock, RwLockReadGuard};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use rustls::sign::CertifiedKey;
@@ -88,16 +89,16 @@ impl Keystore {
 
     /// This member's copy of the records. Changes wait while it is held.
     pub fn table(&self) -> RwLockReadGuard<'_, Table> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner)
+        self.table.read()
     }
 
     pub(super) fn settings(&self) -> Arc<Settings> {
-        Arc::clone(&self.settings.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.settings.read())
     }
 
     /// Applies a reloaded configuration.
     pub fn reconfigure(&self, settings: Settings) {
-        *self.settings.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(settings);
+        *self.settings.write() = Arc::new(settings);
     }
 
     /// Makes the worker look at all domains, once the table of domains has the hosts of a reload.
@@ -157,7 +158,7 @@ impl Keystore {
                 Some(News::Changes(position, records)) => self.apply(position, records),
                 Some(News::Gap) => {
                     let all = Table::read(store).await?;
-                    *self.table.write().unwrap_or_else(PoisonError::into_inner) = all;
+                    *self.table.write() = all;
                     self.look_again();
                 }
                 None => break,
@@ -169,7 +170,7 @@ impl Keystore {
 
     fn apply(&self, position: LogId, records: Writes) {
         let settings = self.settings();
-        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.write();
         table.position = position;
         for (name, record) in records {
             let id = record.as_ref().and_then(|record| Some(record.key.as_ref()?.by.as_str()));

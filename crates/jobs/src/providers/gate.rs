@@ -1,6 +1,6 @@
 //! One provider, with the limits on the number and the time of its calls. So one that hangs holds up no other.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 use stentor_logins::{Ldap, Login, LoginSettings, Person, Provider, Refusal, Standing, Steps, Unavailable};
@@ -83,11 +83,11 @@ impl Gate {
     }
 
     fn note(&self, failure: Option<&Unavailable>) {
-        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure.map(|why| why.0.clone());
+        *self.failure.lock() = failure.map(|why| why.0.clone());
     }
 
     pub(super) fn failure(&self) -> Option<String> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.failure.lock().clone()
     }
 
     async fn bounded<T>(&self, call: impl Future<Output = T>) -> Result<T, Unavailable> {
@@ -102,9 +102,7 @@ impl Gate {
 
     /// Logs an outage, at most once a minute.
     pub(super) fn report(&self, domain: &str, reason: &str) {
-        if let Some(unlogged) =
-            self.outages.lock().unwrap_or_else(PoisonError::into_inner).happened(Instant::now())
-        {
+        if let Some(unlogged) = self.outages.lock().happened(Instant::now()) {
             tracing::warn!(domain, reason, unlogged, "could not check a login with its provider");
         }
     }

@@ -1,7 +1,7 @@
 //! What the couriers of this member have seen. The metrics come from memory, so they do not wait for the store.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use stentor_entities::webhooks::backlog::Head;
@@ -42,12 +42,12 @@ pub struct Counts {
 
 impl Figures {
     fn with<T>(&self, name: &str, change: impl FnOnce(&mut OfWebhook) -> T) -> T {
-        change(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default())
+        change(self.0.lock().entry(name.to_owned()).or_default())
     }
 
     /// Forgets all other webhooks.
     pub(super) fn retain(&self, names: &[String]) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|name, _| names.contains(name));
+        self.0.lock().retain(|name, _| names.contains(name));
     }
 
     /// Notes the beginning of a queue. `None` if it is empty, or another member's.

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use super::{Field, Flow, RESOURCE, Style, locked};
+use super::{Field, Flow, RESOURCE, Style};
 use crate::check::{Arrival, Identity};
 use crate::element;
 use crate::link::{Link, LinkError};
@@ -70,7 +70,7 @@ impl Client<'_> {
                 }
             }
         };
-        locked(self.sends).is_over = true;
+        self.sends.lock().is_over = true;
         result
     }
 
@@ -124,21 +124,21 @@ impl Client<'_> {
 
     /// Returns whether neither client of the pair sends any more messages.
     fn is_over(&self) -> bool {
-        locked(self.sends).sent >= self.quota && locked(self.receives).is_over
+        self.sends.lock().sent >= self.quota && self.receives.lock().is_over
     }
 
     /// Returns whether this client has nothing to send and waits for nothing, and all other clients as well.
     fn check_done(&mut self) -> bool {
-        let is_all_sent = locked(self.sends).sent >= self.quota;
+        let is_all_sent = self.sends.lock().sent >= self.quota;
         if is_all_sent {
             self.link.ask_for_the_rest();
         }
         let is_all_acknowledged = self.link.unacknowledged() == 0;
-        let mut sends = locked(self.sends);
+        let mut sends = self.sends.lock();
         sends.is_over |= is_all_sent && is_all_acknowledged;
         let is_over = sends.is_over;
         drop(sends);
-        let receives = locked(self.receives);
+        let receives = self.receives.lock();
         let is_done = is_over && receives.is_over && receives.under_way() == 0;
         drop(receives);
         self.field.are_all_done(&self.link.jid, is_done)
@@ -146,7 +146,7 @@ impl Client<'_> {
 
     /// Puts the next messages into the output, as many as the window and the rate allow.
     fn send_due(&mut self, now: Instant) {
-        let mut flow = locked(self.sends);
+        let mut flow = self.sends.lock();
         while flow.sent < self.quota && self.next_due <= now && self.link.unacknowledged() < self.style.window
         {
             let n = flow.sent;
@@ -196,12 +196,12 @@ impl Client<'_> {
             return false;
         };
         if kind == Some("error") && identity.sender == self.account {
-            locked(self.sends).refused += 1;
+            self.sends.lock().refused += 1;
             Tally::add(&tally.refused, 1);
         } else if identity.sender != self.partner {
             Tally::add(&tally.corrupted, 1);
         } else {
-            let mut flow = locked(self.receives);
+            let mut flow = self.receives.lock();
             let sent = flow.sent;
             match flow.arrivals.note(identity.n, sent) {
                 // The client received the message on its first stream, but that stream ended before the client could

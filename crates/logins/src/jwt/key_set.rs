@@ -1,6 +1,7 @@
 //! The keys that a provider publishes (JWKS). The last good ones stay while it does not answer.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_outbound::{HttpClient, Request, StatusCode};
@@ -39,18 +40,14 @@ impl KeySet {
         })
     }
 
-    fn locked(&self) -> MutexGuard<'_, Arc<[Key]>> {
-        self.keys.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The last good keys.
     pub(super) fn keys(&self) -> Arc<[Key]> {
-        Arc::clone(&self.locked())
+        Arc::clone(&self.keys.lock())
     }
 
     pub(super) fn inherit(&self, before: &Self) {
         if self.url == before.url {
-            *self.locked() = before.keys();
+            *self.keys.lock() = before.keys();
         }
     }
 
@@ -66,7 +63,7 @@ impl KeySet {
         }
         let fetch = last.insert(Fetch { begun: Instant::now(), result: None });
         let keys = self.fetch().await.map_err(|why| Unavailable(format!("{}: {why}", self.url)));
-        fetch.result.insert(keys.map(|keys| *self.locked() = keys.into())).clone()
+        fetch.result.insert(keys.map(|keys| *self.keys.lock() = keys.into())).clone()
     }
 
     async fn fetch(&self) -> Result<Vec<Key>, String> {

@@ -1,6 +1,7 @@
 //! One server of a directory, with its unused connections and its breaker.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stentor_files::SecretLine;
@@ -48,7 +49,7 @@ impl Server {
     /// An unused connection that is ready to search, or else a new one.
     pub(super) async fn reuse(&self, steps: &mut Steps) -> Result<Connection, Failure> {
         let unused = {
-            let mut idle = lock(&self.idle);
+            let mut idle = self.idle.lock();
             idle.retain(|(since, _)| since.elapsed() < IDLE_TIME);
             idle.pop()
         };
@@ -63,7 +64,7 @@ impl Server {
 
     /// Keeps a connection for a later question.
     pub(super) fn keep(&self, connection: Connection) {
-        lock(&self.idle).push((Instant::now(), connection));
+        self.idle.lock().push((Instant::now(), connection));
     }
 
     async fn bind_searcher(&self, connection: &mut Connection, steps: &mut Steps) -> Result<(), Failure> {
@@ -88,27 +89,23 @@ impl Server {
 
     /// True from a failure until the next answer.
     pub(super) fn is_down(&self) -> bool {
-        lock(&self.breaker).is_open()
+        self.breaker.lock().is_open()
     }
 
     /// See [`Breaker::pass`].
     pub(super) fn pass(&self, time_max: Duration) -> Result<(), String> {
-        lock(&self.breaker).pass(Instant::now(), time_max)
+        self.breaker.lock().pass(Instant::now(), time_max)
     }
 
     /// Tells the breaker how a question has ended. One question that fails does not keep others from the server.
     pub(super) fn record<T>(&self, result: &Result<T, Failure>) {
         if let Err(Failure::Connection(reason) | Failure::Server(reason)) = result {
-            lock(&self.idle).clear();
-            if lock(&self.breaker).failed(Instant::now(), reason.clone()) {
+            self.idle.lock().clear();
+            if self.breaker.lock().failed(Instant::now(), reason.clone()) {
                 tracing::warn!(server = %self.url, reason, "an LDAP server has failed");
             }
-        } else if lock(&self.breaker).succeeded() {
+        } else if self.breaker.lock().succeeded() {
             tracing::info!(server = %self.url, "an LDAP server answers again");
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,11 +9,12 @@ use crate::limits::{ADDRESSES_MAX, FRUITLESS_WINDOW};
 use crate::places::Places;
 use crate::tally::Tallies;
 use logins::Logins;
+use parking_lot::{Mutex, MutexGuard};
 use registrations::Registrations;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 use stentor_xmpp::BareJid;
@@ -124,7 +125,7 @@ impl Addresses {
     }
 
     fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Adds a connection. `None` if a limit is reached, of the address or of all together.

@@ -18,9 +18,10 @@ use crate::transport::Transport;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use body::{Body, Condition};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::MemberId;
 use stentor_runtime::{NotRelayed, Runtime};
@@ -106,11 +107,7 @@ impl Bosh {
     }
 
     fn session(&self, sid: &str) -> Option<mpsc::Sender<Asked>> {
-        self.sessions().get(sid).cloned()
-    }
-
-    fn sessions(&self) -> MutexGuard<'_, HashMap<String, mpsc::Sender<Asked>>> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sessions.lock().get(sid).cloned()
     }
 
     /// XEP-0124 7: begins a session, with a stream behind it.
@@ -122,7 +119,7 @@ impl Bosh {
         let entered =
             self.services.addresses.enter(address, Instant::now()).ok_or(Condition::PolicyViolation)?;
         let (session, asked) = mpsc::channel(REQUESTS_WAITING);
-        let mut sessions = self.sessions();
+        let mut sessions = self.sessions.lock();
         if sessions.len() >= self.sessions_max {
             return Err(Condition::PolicyViolation);
         }
@@ -138,7 +135,7 @@ impl Bosh {
         let bosh = Arc::clone(self);
         tokio::spawn(async move {
             pipe::run(window, ours, asked).await;
-            bosh.sessions().remove(&sid);
+            bosh.sessions.lock().remove(&sid);
         });
         Ok(session)
     }

@@ -36,11 +36,12 @@ use arc_swap::ArcSwap;
 use limits::{KEEPALIVE, ORDERS_MAX};
 use outgoing::Order;
 use overview::Connections;
+use parking_lot::Mutex;
 use rates::Rates;
 use resolve::Finder;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use stentor_engine::{PeerLink, PeerOrder};
 use stentor_runtime::{Administration, Dialler, Home, Runtime};
 use stentor_stream::server::ReceivingSettings;
@@ -100,12 +101,8 @@ impl Federation {
         }
     }
 
-    fn links(&self) -> MutexGuard<'_, HashMap<(BareJid, PeerLink), Sender<Order>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn forget(&self, domain: &BareJid, link: PeerLink) {
-        self.links().remove(&(domain.clone(), link));
+        self.links.lock().remove(&(domain.clone(), link));
     }
 
     /// Accepts other servers until the future is dropped.
@@ -138,7 +135,7 @@ impl Dialler for Dialling {
         let (link, order) = match order {
             PeerOrder::Connect(link, from) => {
                 let (sender, orders) = channel(ORDERS_MAX);
-                self.0.links().insert((home.domain().clone(), link), sender);
+                self.0.links.lock().insert((home.domain().clone(), link), sender);
                 let federation = Arc::clone(&self.0);
                 tokio::task::spawn_local(outgoing::run(federation, home, link, from, orders));
                 return;
@@ -147,7 +144,7 @@ impl Dialler for Dialling {
             PeerOrder::Close(link) => (link, Order::Close),
         };
         let key = (home.domain().clone(), link);
-        let mut links = self.0.links();
+        let mut links = self.0.links.lock();
         // A connection that has ended has notified the domain. One that is too slow ends, and also notifies the
         // domain.
         if links.get(&key).is_some_and(|sender| sender.try_send(order).is_err()) {

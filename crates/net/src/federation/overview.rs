@@ -5,10 +5,11 @@ use super::limits::TOLD_MAX;
 use super::outgoing::Order;
 use super::targets::Target;
 use super::{Federation, FederationSettings};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use stentor_stream::server::{PeerRule, Purpose};
 use stentor_xmpp::BareJid;
@@ -67,11 +68,7 @@ pub(super) struct Connections {
     shown: Mutex<BTreeMap<u64, (PeerConnection, Sender<Told>)>>,
 }
 
-impl Connections {
-    fn shown(&self) -> MutexGuard<'_, BTreeMap<u64, (PeerConnection, Sender<Told>)>> {
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Connections {}
 
 /// Keeps a connection in the list until this is dropped.
 pub(super) struct Shown {
@@ -97,7 +94,7 @@ impl Shown {
             since: Instant::now(),
         };
         let (sender, told) = channel(TOLD_MAX);
-        connections.shown().insert(number, (connection, sender));
+        connections.shown.lock().insert(number, (connection, sender));
         (Self { federation: Arc::clone(federation), number }, told)
     }
 
@@ -105,7 +102,7 @@ impl Shown {
     /// left to read, or when it ends. This keeps the order: stanzas on the new connection must not overtake those on
     /// the old ones.
     pub(super) fn read_out(&self, domain: &str) -> Vec<oneshot::Receiver<()>> {
-        let shown = self.federation.connections.shown();
+        let shown = self.federation.connections.shown.lock();
         let older = shown.range(..self.number).map(|(_, older)| older);
         let older = older.filter(|(it, _)| !it.is_outgoing && it.domains.iter().any(|of| **of == *domain));
         let ask = |(_, sender): &(PeerConnection, Sender<Told>)| {
@@ -116,7 +113,7 @@ impl Shown {
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut PeerConnection)) {
-        if let Some((connection, _)) = self.federation.connections.shown().get_mut(&self.number) {
+        if let Some((connection, _)) = self.federation.connections.shown.lock().get_mut(&self.number) {
             change(connection);
         }
     }
@@ -124,14 +121,14 @@ impl Shown {
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        self.federation.connections.shown().remove(&self.number);
+        self.federation.connections.shown.lock().remove(&self.number);
     }
 }
 
 impl Federation {
     /// The connections of this process, the oldest first.
     pub fn connections(&self) -> Vec<PeerConnection> {
-        self.connections.shown().values().map(|(connection, _)| connection.clone()).collect()
+        self.connections.shown.lock().values().map(|(connection, _)| connection.clone()).collect()
     }
 
     /// The domains whose last attempt from this process has failed, within an hour. Each has the reason.
@@ -141,7 +138,7 @@ impl Federation {
 
     /// Closes the connections over which a domain sends to this process. The domain may open others.
     pub fn close(&self, domain: &str) {
-        for (connection, sender) in self.connections.shown().values() {
+        for (connection, sender) in self.connections.shown.lock().values() {
             if !connection.is_outgoing && connection.domains.iter().any(|of| **of == *domain) {
                 let _ = sender.try_send(Told::Close);
             }
@@ -164,13 +161,14 @@ impl Federation {
         let mut changed: BTreeSet<Box<str>> =
             before.domains.keys().chain(rules.domains.keys()).cloned().collect();
         changed.retain(|domain| before.of(domain) != rules.of(domain));
-        for (connection, sender) in self.connections.shown().values().filter(|(it, _)| is_forbidden(it)) {
+        for (connection, sender) in self.connections.shown.lock().values().filter(|(it, _)| is_forbidden(it))
+        {
             if !connection.is_outgoing {
                 let _ = sender.try_send(Told::Forbid);
             }
             changed.extend(connection.domains.iter().cloned());
         }
-        for ((domain, _), orders) in self.links().iter() {
+        for ((domain, _), orders) in self.links.lock().iter() {
             if rules.of(domain.as_str()) == PeerRule::Blocked {
                 let _ = orders.try_send(Order::Forbid);
             } else if changed.contains(domain.as_str()) {
@@ -183,7 +181,7 @@ impl Federation {
 
     /// Closes all connections on which other servers send to this process, after their stanzas have been handled.
     pub fn end(&self) {
-        let shown = self.connections.shown();
+        let shown = self.connections.shown.lock();
         shown.values().filter(|(it, _)| !it.is_outgoing).for_each(|(_, sender)| {
             let _ = sender.try_send(Told::Close);
         });
@@ -192,7 +190,7 @@ impl Federation {
     /// Closes all connections that this process has opened, after the stanzas that wait for them. Other servers may
     /// send on them too (XEP-0288).
     pub fn finish(&self) {
-        self.links().values().for_each(|orders| {
+        self.links.lock().values().for_each(|orders| {
             let _ = orders.try_send(Order::Close);
         });
     }

@@ -1,7 +1,8 @@
 //! Limits the bytes per second of one domain, for all its connections to this process together.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use stentor_stream::RateLimit;
 
@@ -20,7 +21,7 @@ impl Rate {
 
     /// Counts received bytes. Returns how long to stop reading.
     pub(super) fn take(&self, bytes: usize) -> Duration {
-        let mut limit = self.limit.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut limit = self.limit.lock();
         limit.take(bytes, self.since.elapsed())
     }
 }
@@ -32,7 +33,7 @@ pub(super) struct Rates(Mutex<HashMap<Box<str>, Weak<Rate>>>);
 impl Rates {
     /// The rate of a domain. All its connections share it.
     pub(super) fn of(&self, domain: &str, rate: (u32, u32)) -> Arc<Rate> {
-        let mut rates = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rates = self.0.lock();
         if let Some(rate) = rates.get(domain).and_then(Weak::upgrade) {
             return rate;
         }

@@ -2,8 +2,8 @@
 
 use super::failure::Failure;
 use super::limits::{UNREACHABLE_MAX, UNREACHABLE_TIME};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// The last failure of each domain, with its time.
@@ -12,7 +12,7 @@ pub(super) struct Unreachable(Mutex<BTreeMap<String, (Failure, Instant)>>);
 
 impl Unreachable {
     fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<String, (Failure, Instant)>> {
-        let mut failures = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.0.lock();
         failures.retain(|_, (_, at)| now.saturating_duration_since(*at) < UNREACHABLE_TIME);
         failures
     }

@@ -1,8 +1,8 @@
 //! A value that is made from files of the system, and made again when they change.
 
+use parking_lot::Mutex;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 /// For each file that exists: its inode, its size, and the time of its last change.
 type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
@@ -27,7 +27,7 @@ impl<T: Clone> Watched<T> {
 
     /// The value for the files as they are now.
     pub(super) fn get(&self) -> T {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = self.made.lock();
         let stamps = stamps(&self.files);
         if made.0 != stamps {
             *made = (stamps, (self.make)());

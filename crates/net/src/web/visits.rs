@@ -1,9 +1,10 @@
 //! Counts HTTP connections, in total and for each address. Connections that became streams are not included.
 
 use crate::addresses::network;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 use stentor_runtime::Rarely;
 
@@ -40,7 +41,7 @@ impl Visits {
     /// has reached its limit, or all together have `all_max`.
     pub(super) fn enter(self: &Arc<Self>, address: Option<IpAddr>, all_max: usize) -> Option<Visit> {
         let address = address.map(network);
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         let here = address.and_then(|address| counts.by_address.get(&address).copied()).unwrap_or(0);
         if counts.all >= all_max || here >= self.address_max {
             if let Some(unsaid) = counts.refused.happened(Instant::now()) {
@@ -61,7 +62,7 @@ impl Visits {
 
 impl Drop for Visit {
     fn drop(&mut self) {
-        let mut counts = self.visits.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.visits.counts.lock();
         counts.all = counts.all.saturating_sub(1);
         let Some(address) = self.address else { return };
         if let Some(here) = counts.by_address.get_mut(&address) {
@@ -89,6 +90,6 @@ mod tests {
         held.pop();
         assert!(visits.enter(address(1), 9).is_some());
         held.clear();
-        assert!(visits.counts.lock().expect("no panic").by_address.is_empty());
+        assert!(visits.counts.lock().by_address.is_empty());
     }
 }

@@ -5,9 +5,10 @@ use super::clock::now_ms;
 use super::links::{Channel, Tls};
 use crate::members::Peers;
 use crate::start::Shared;
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use stentor_cluster::arbiter::{Report, ToMember, rerouted};
 use stentor_engine::MemberId;
 use tokio::sync::mpsc::UnboundedSender;
@@ -38,15 +39,15 @@ impl Ways {
     }
 
     pub(super) fn add(&self, member: MemberId, channel: Arc<Channel>) {
-        self.channels.write().unwrap_or_else(PoisonError::into_inner).insert(member, channel);
+        self.channels.write().insert(member, channel);
     }
 
     pub(super) fn remove(&self, member: MemberId) {
-        self.channels.write().unwrap_or_else(PoisonError::into_inner).remove(&member);
+        self.channels.write().remove(&member);
     }
 
     pub(super) fn run(&self, shared: &Arc<Shared>) {
-        *self.shared.write().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);
+        *self.shared.write() = Arc::downgrade(shared);
     }
 
     pub(super) fn installed(&self, version: u64) {
@@ -84,30 +85,30 @@ impl Ways {
     }
 
     pub(super) fn tls(&self) -> Tls {
-        self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.tls.lock().clone()
     }
 
     pub(super) fn set_tls(&self, tls: Tls) {
-        *self.tls.lock().unwrap_or_else(PoisonError::into_inner) = tls;
+        *self.tls.lock() = tls;
     }
 
     /// The cluster's thread has ended. No effect leaves, and all links are closed.
     pub(super) fn end(&self) {
         self.end_lease();
-        for channel in self.channels.write().unwrap_or_else(PoisonError::into_inner).values() {
+        for channel in self.channels.write().values() {
             channel.close();
         }
     }
 
     fn channel(&self, member: MemberId) -> Option<Arc<Channel>> {
-        self.channels.read().unwrap_or_else(PoisonError::into_inner).get(&member).cloned()
+        self.channels.read().get(&member).cloned()
     }
 
     /// Messages for a member that was removed. Their sender used an older table, so events are routed again by the
     /// current one. If there is no newer table, the messages are returned.
     fn nowhere(&self, version: u64, items: Vec<ToMember>, member: MemberId) -> Vec<ToMember> {
         let installed = self.version();
-        let shared = self.shared.read().unwrap_or_else(PoisonError::into_inner).upgrade();
+        let shared = self.shared.read().upgrade();
         match shared {
             Some(shared) if version < installed => {
                 shared.from_member(member, rerouted(installed, items));
@@ -125,7 +126,7 @@ impl Peers for Ways {
     }
 
     fn has_crowded_link(&self) -> bool {
-        let channels = self.channels.read().unwrap_or_else(PoisonError::into_inner);
+        let channels = self.channels.read();
         channels.values().any(|channel| channel.is_crowded())
     }
 

@@ -2,9 +2,10 @@
 
 use super::Input;
 use crate::Rarely;
+use parking_lot::Mutex;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::{Builder, JoinHandle};
 use std::time::Instant;
 use stentor_cluster::Question;
@@ -64,8 +65,7 @@ fn answer(
             let answer = catch_unwind(AssertUnwindSafe(|| register.ask(&request)));
             let reply = answer.unwrap_or_else(|_| RegisterReply::Failed("the register panicked".to_owned()));
             if let RegisterReply::Failed(why) = &reply
-                && let Some(unsaid) =
-                    warnings.lock().unwrap_or_else(PoisonError::into_inner).happened(Instant::now())
+                && let Some(unsaid) = warnings.lock().happened(Instant::now())
             {
                 tracing::warn!(why, unsaid, "the store did not answer a request of the cluster thread");
             }

@@ -1,8 +1,9 @@
 //! Keeps the last warnings and errors of the log in memory, for `stentor warnings`.
 
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use stentor_admin::operations::process::Warning;
 use tracing::field::Field;
@@ -18,7 +19,7 @@ pub(crate) struct Recent(Arc<Mutex<VecDeque<Warning>>>);
 
 impl Recent {
     pub(crate) fn newest_first(&self) -> Vec<Warning> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        self.0.lock().iter().cloned().collect()
     }
 }
 
@@ -36,7 +37,7 @@ impl<S: Subscriber> Layer<S> for Recent {
         let [message, details] =
             [message, details.join(" ")].map(|text| text.chars().take(WARNING_CHARS_MAX).collect());
         let time = stentor_admin::Context::timestamp(stentor_admin::Context::now());
-        let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = self.0.lock();
         lines.truncate(WARNINGS_MAX - 1);
         lines.push_front(Warning { time, is_error: level == Level::ERROR, message, details });
     }

@@ -1,9 +1,10 @@
 //! Tells TLS which certificate a domain shows: the stored one, or else that of its files. The files of listed hosts are
 //! read at the start and at each reload. Those of a stored domain are read when a handshake first needs them.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use rustls::crypto::ring;
@@ -65,11 +66,7 @@ struct Read {
     until: Instant,
 }
 
-impl Keys {
-    fn read(&self) -> MutexGuard<'_, HashMap<Files, Read>> {
-        self.read.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Keys {}
 
 impl CertificateSource for Keys {
     fn host_of(&self, domain: &str) -> Option<Box<str>> {
@@ -83,7 +80,7 @@ impl CertificateSource for Keys {
         let hosts = self.table.hosts();
         let profile = hosts.domains.stored_host(host)?.profile_name()?;
         let files = self.profiles.iter().find(|it| it.name == profile)?.files(host);
-        let (before, now) = (self.read().get(&files).cloned(), Instant::now());
+        let (before, now) = (self.read.lock().get(&files).cloned(), Instant::now());
         if let Some(read) = before.as_ref().filter(|read| now < read.until) {
             return read.key.clone();
         }
@@ -94,7 +91,7 @@ impl CertificateSource for Keys {
                 Read { key: before.and_then(|read| read.key), until: now + CERTIFICATE_MISSED }
             }
         };
-        self.read().insert(files, read.clone());
+        self.read.lock().insert(files, read.clone());
         read.key
     }
 

@@ -1,8 +1,9 @@
 //! The table of domains, as streams and the public HTTP port read it. None of them has a list of its own.
 
+use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_config::Config;
@@ -121,14 +122,14 @@ impl HostSource for StreamHosts {
         let hosts = self.table.hosts();
         let served = hosts.domains.host(domain).filter(|served| served.host.state == State::Open)?;
         let profile = served.host.profile_name();
-        if let Some(built) = self.built.read().unwrap_or_else(PoisonError::into_inner).get(domain)
+        if let Some(built) = self.built.read().get(domain)
             && built.profile.as_deref() == profile
         {
             return Some(Arc::clone(&built.host));
         }
         let host = Arc::new(stream_host(&self.config, &self.config.settings_of(served.host)?));
         let built = Built { profile: profile.map(Into::into), host: Arc::clone(&host) };
-        self.built.write().unwrap_or_else(PoisonError::into_inner).insert(domain.into(), built);
+        self.built.write().insert(domain.into(), built);
         Some(host)
     }
 }

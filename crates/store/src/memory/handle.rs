@@ -6,7 +6,8 @@ use crate::format::{Format, LevelError, Volatile, check_members};
 use crate::marks::{List, Mark};
 use crate::register::{LaneId, Register, Shared};
 use crate::row::OwnedRow;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::RwLock;
+use std::sync::Arc;
 use stentor_engine::{Batch, FormatLevel, Key, Query, RegisterReply, RegisterRequest, Rows, TableChange};
 
 /// [`Memory`] as a storage engine. Nothing is saved to disk. Clones share the data, so that it can be opened again,
@@ -24,19 +25,11 @@ impl MemoryBackend {
     pub fn new() -> Self {
         Self::default()
     }
-
-    fn read(&self) -> RwLockReadGuard<'_, Memory> {
-        self.memory.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Memory> {
-        self.memory.write().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Register for MemoryBackend {
     fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
-        self.write().ask(request)
+        self.memory.write().ask(request)
     }
 }
 
@@ -49,8 +42,8 @@ impl Shared for MemoryBackend {
 impl Backend for MemoryBackend {
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
         match self.lane {
-            Some(lane) => self.write().commit_in(lane, batch),
-            None => self.write().commit(batch),
+            Some(lane) => self.memory.write().commit_in(lane, batch),
+            None => self.memory.write().commit(batch),
         }
     }
 
@@ -63,12 +56,12 @@ impl Backend for MemoryBackend {
     }
 
     fn failure(&self) -> Option<Failure> {
-        let is_fenced = self.lane.is_some_and(|lane| !self.read().has_lane(lane));
+        let is_fenced = self.lane.is_some_and(|lane| !self.memory.read().has_lane(lane));
         is_fenced.then_some(Failure::Fenced(FENCED))
     }
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         rows.into_iter().for_each(|row| memory.restore(row));
         Ok(())
     }
@@ -80,7 +73,7 @@ impl Format for MemoryBackend {
     }
 
     fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         if let RegisterReply::Table(table) = memory.ask(&RegisterRequest::Table)
             && !table.members().is_empty()
         {
@@ -99,7 +92,7 @@ const FENCED: &str = "this member was fenced";
 
 impl Reader for MemoryBackend {
     fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
-        let memory = self.read();
+        let memory = self.memory.read();
         queries.iter().map(|query| memory.query(owner, query)).collect()
     }
 
@@ -108,12 +101,12 @@ impl Reader for MemoryBackend {
     }
 
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
-        let snapshot = self.read().clone();
+        let snapshot = self.memory.read().clone();
         snapshot.rows().all(each);
         Ok(())
     }
 
     fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
-        Ok(self.read().marks(list, after, limit))
+        Ok(self.memory.read().marks(list, after, limit))
     }
 }

@@ -104,7 +104,7 @@ fn next_portion(view: &impl View) -> Result<Option<(Changes, usize)>, Fault> {
 
 impl<T: Table> Sweeper for Ordered<T> {
     fn sweep(&mut self) -> Result<Option<usize>, Fault> {
-        let _turn = self.take_turn();
+        let _turn = self.turn.lock();
         let Some((changes, entries)) = self.table.read(|view| next_portion(view))? else { return Ok(None) };
         self.apply(&[changes]).map(|()| Some(entries))
     }

@@ -19,10 +19,11 @@ use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode,
     Readable, Snapshot,
 };
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::cell::Cell;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use stentor_engine::FormatLevel;
 
@@ -63,13 +64,13 @@ impl Fjall {
     }
 
     fn opened(&self) -> RwLockReadGuard<'_, Result<Opened, Fault>> {
-        self.0.opened.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.opened.read()
     }
 
     /// Reads all tables. If one is damaged, reads and commits wait until it is replaced. The caller must have no view.
     fn repair_tables(&self) -> Result<(), Fault> {
         let Shared { opened, repairing, cache_bytes, directory } = &*self.0;
-        let _turn = repairing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = repairing.lock();
         // The version keeps its files, also those that a merge replaces.
         let version = self.opened().as_ref()?.rows.tree.current_version();
         let mut damaged = Vec::new();
@@ -80,7 +81,7 @@ impl Fjall {
         if damaged.is_empty() {
             return Ok(());
         }
-        let mut opened = opened.write().unwrap_or_else(PoisonError::into_inner);
+        let mut opened = opened.write();
         *opened = Err(Fault::Engine("a repair was interrupted".to_owned()));
         let rewritten = damaged.iter().try_for_each(|path| salvage::rewrite(&directory.files(), path));
         *opened = Opened::new(directory, *cache_bytes);

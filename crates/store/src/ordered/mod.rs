@@ -29,10 +29,11 @@ use crate::marks::{List, Mark};
 use crate::row::{OwnedRow, Owner, Row};
 use heads::{Heads, WithHead};
 use layout::{Keys, Place};
+use parking_lot::Mutex;
 use staged::Staged;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, ControlFlow};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use stentor_engine::{Batch, CommitError, Key, Query, Rows, Write};
 
 /// Changes by key. `None` removes the row.
@@ -114,10 +115,6 @@ impl<T: Table> Ordered<T> {
         }
     }
 
-    fn take_turn(&self) -> MutexGuard<'_, Heads> {
-        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The changes of a batch, and the refused owners, whose writes are not among them.
     fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Vec<Changes>, Vec<Refusal>) {
         let (mut staged, mut refused) = (Vec::new(), Vec::new());
@@ -174,7 +171,7 @@ fn stage_owner(
 
 impl<T: Table> Backend for Ordered<T> {
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
-        let mut heads = self.take_turn();
+        let mut heads = self.turn.lock();
         let (changes, refused) = self.stage(batch, &mut heads);
         match self.apply(&changes) {
             Ok(()) => refused,
@@ -203,7 +200,7 @@ impl<T: Table> Backend for Ordered<T> {
     }
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        *self.take_turn() = Heads::default();
+        *self.turn.lock() = Heads::default();
         let (mut changes, mut changed) = (Changes::new(), BTreeMap::<Owner, Changed>::new());
         for OwnedRow { owner, row } in rows {
             let keys = Keys::from(&owner);

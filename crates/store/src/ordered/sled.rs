@@ -9,6 +9,7 @@
 use super::{Changes, Order, Span, Table, View};
 use crate::backend::Fault;
 use crate::directory::Directory;
+use parking_lot::{RwLock, RwLockReadGuard};
 use sled::transaction::ConflictableTransactionError;
 use sled::{Batch, Db, Transactional, Tree};
 use std::collections::HashSet;
@@ -17,7 +18,7 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The number of attempts to open the file while it is locked, and the pause between them: two seconds in total.
@@ -102,12 +103,12 @@ impl Table for Sled {
     type View<'a> = SledView<'a>;
 
     fn view(&self) -> SledView<'_> {
-        let guard = self.gate.read().unwrap_or_else(PoisonError::into_inner);
+        let guard = self.gate.read();
         SledView { database: &self.database, _guard: guard }
     }
 
     fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
-        let mut durable_blobs = self.gate.write().unwrap_or_else(PoisonError::into_inner);
+        let mut durable_blobs = self.gate.write();
         let mut batch = Batch::default();
         for (key, value) in changes.iter().flatten() {
             match value {
@@ -176,7 +177,7 @@ mod tests {
         for (key, value) in additions.chain((0..40).rev().map(|key| (key, None))) {
             table.apply(&[Changes::from([(vec![key], value)])]).unwrap();
             table.view().get(&[key]).unwrap();
-            let synced = table.gate.read().unwrap();
+            let synced = table.gate.read();
             assert!(
                 fs::read_dir(&table.blobs).unwrap().all(|file| synced.contains(&file.unwrap().file_name())),
                 "{key}"

@@ -4,7 +4,7 @@
 //! answers reads with old data. Each promotion starts a higher *timeline* (PostgreSQL, "Continuous Archiving"). So a
 //! store that has seen one timeline uses no connection to a lower one.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
@@ -48,7 +48,7 @@ struct Known {
 
 impl Primary {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// The position in the URL of the host to try first. It may be one behind the last host.

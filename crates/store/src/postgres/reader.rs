@@ -10,8 +10,9 @@ use crate::format::Format;
 use crate::marks::{List, Mark};
 use crate::readers::Reading;
 use crate::row::OwnedRow;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError};
 use stentor_engine::{Key, Query, Rows};
 
 pub(super) struct PostgresReader {
@@ -30,7 +31,7 @@ impl PostgresReader {
         call: impl FnOnce(&mut Session) -> Result<R, Trouble> + Send,
     ) -> Result<R, Trouble> {
         outside(|| {
-            let mut place = self.session.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut place = self.session.lock();
             let io = |error: std::io::Error| Trouble::Refused(error.to_string());
             let mut session = match place.take() {
                 Some(session) => session,
@@ -61,7 +62,7 @@ impl Reader for PostgresReader {
     }
 
     fn disconnect(&self) {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.session.lock().take();
     }
 
     fn reading(&self) -> Reading {

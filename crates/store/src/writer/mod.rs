@@ -17,7 +17,7 @@ use crate::queue::{Queue, Woken};
 use crate::store::{Arbiters, Committed, shielded};
 use gather::Gathering;
 use lane::{Lane, Pool};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::thread::Builder;
 use std::time::{Duration, Instant};
 use stentor_engine::{Batch, Lanes, Settled, WriteSet};
@@ -63,7 +63,7 @@ pub(crate) fn run(backend: Box<dyn Backend>, sets: &Sets, erasures: &Queue<()>, 
 /// The loop of each thread. It holds the lock only between its steps.
 fn serve(writer: &Mutex<Writer<'_>>, sets: &Sets, erasures: &Queue<()>, arbiters: &Arbiters) {
     // Calls to other crates are shielded, so no thread panics with the lock.
-    let writer = || writer.lock().unwrap_or_else(PoisonError::into_inner);
+    let writer = || writer.lock();
     loop {
         let step = writer().next_step(Instant::now());
         match step {

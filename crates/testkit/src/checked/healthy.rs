@@ -1,7 +1,8 @@
 //! A healthy client that sends messages to itself during all tests. Other clients must not disturb it.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -32,7 +33,7 @@ impl Healthy {
             while !ends.load(Ordering::Relaxed) {
                 let begun = Instant::now();
                 client.talk_to_itself(HEALTHY);
-                taken.lock().unwrap_or_else(PoisonError::into_inner).push(begun.elapsed());
+                taken.lock().push(begun.elapsed());
                 std::thread::park_timeout(Duration::from_millis(2));
             }
         });
@@ -44,7 +45,7 @@ impl Healthy {
     /// Waits until the client has sent this number of messages since the last call. Returns the time within which 99
     /// of 100 arrived. The time is only printed, because it depends on the machine.
     pub fn has_talked(&self, count: usize) -> Duration {
-        let times = || self.times.lock().unwrap_or_else(PoisonError::into_inner);
+        let times = || self.times.lock();
         let is_over = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
         wait_for("the healthy client", || is_over() || times().len() >= count);
         assert!(!is_over(), "the healthy client is served no more");

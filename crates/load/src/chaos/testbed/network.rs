@@ -3,12 +3,13 @@
 //!
 //! A cut holds the bytes of a TCP connection back, and drops datagrams. So it looks like a real one: nobody is told.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -146,7 +147,7 @@ impl Network {
 
     /// When a connection between the two servers began or ended.
     pub(crate) fn reconnections(&self) -> Vec<Millis> {
-        self.reconnections.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.reconnections.lock().clone()
     }
 
     pub(super) fn relay(&self, at: SocketAddr, route: Route) -> io::Result<()> {
@@ -158,7 +159,7 @@ impl Network {
         let is_federation = matches!(route.to, End::Cluster | End::OtherServer);
         let note = move || {
             if is_federation {
-                reconnections.lock().unwrap_or_else(PoisonError::into_inner).push(clock.now());
+                reconnections.lock().push(clock.now());
             }
         };
         self.runtime.spawn(async move {

@@ -7,7 +7,7 @@ use super::arrivals::Arrivals;
 use crate::planted::link_limits;
 use crate::socket::Socket;
 use bytes::{Bytes, BytesMut};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use stentor_cluster::PeerMessage;
 use stentor_cluster::arbiter::{Load, ToMember, open};
 use stentor_cluster::link::{Arrived, Link, LinkEvent, Weight};
@@ -72,14 +72,6 @@ impl Channel {
         Self { version, arrivals: Mutex::new(None), wired, wake: Notify::new() }
     }
 
-    fn arrivals(&self) -> MutexGuard<'_, Option<Arrivals>> {
-        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn wired(&self) -> MutexGuard<'_, Wired> {
-        self.wired.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Puts messages on the link, from any thread. Returns those for which there is no room. `table` is the version by
     /// which they were routed. An arbiter may use a table before the cluster's thread has called
     /// [`Channel::set_table`], and the peer must not handle them by an older one.
@@ -89,7 +81,7 @@ impl Channel {
     pub(crate) fn send(&self, table: u64, items: Vec<ToMember>) -> Result<Vec<ToMember>, Vec<ToMember>> {
         // Encoding is most of the work, so it is done before the lock is taken.
         let load = Load::new(self.version, items, not_encoded);
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         if let Some(link) = &mut wired.link {
             link.set_table(table);
         }
@@ -103,14 +95,14 @@ impl Channel {
     /// Puts a message about the cluster on the link. It is dropped if there is no room or the member was removed.
     pub(crate) fn tell(&self, message: PeerMessage) {
         if let Ok(frame) = encode(self.version, &Carried::Peer(message)).map_err(not_encoded) {
-            let _ = self.wired().link.as_mut().map(|link| link.send(frame));
+            let _ = self.wired.lock().link.as_mut().map(|link| link.send(frame));
             self.wake.notify_one();
         }
     }
 
     /// A newer table is installed, which the link reports to the peer.
     pub(crate) fn set_table(&self, version: u64) {
-        if let Some(link) = &mut self.wired().link {
+        if let Some(link) = &mut self.wired.lock().link {
             link.set_table(version);
         }
         self.wake.notify_one();
@@ -118,7 +110,7 @@ impl Channel {
 
     /// Returns the credit of frames that had to wait and were handed on.
     pub(crate) fn handed_on(&self, weights: Vec<Weight>) {
-        if let Some(link) = &mut self.wired().link {
+        if let Some(link) = &mut self.wired.lock().link {
             weights.into_iter().for_each(|weight| link.handed_on(weight));
         }
         self.wake.notify_one();
@@ -126,31 +118,31 @@ impl Channel {
 
     /// The number and the bytes of waiting events and answers.
     pub(crate) fn waiting(&self) -> (usize, usize) {
-        self.wired().link.as_ref().map_or((0, 0), Link::waiting)
+        self.wired.lock().link.as_ref().map_or((0, 0), Link::waiting)
     }
 
     /// True if the link is up, and so much waits on it that clients should be slowed down. Without a connection that
     /// would not help.
     pub(crate) fn is_crowded(&self) -> bool {
-        let waiting = self.wired().link.as_ref().filter(|link| link.is_up()).map(Link::waiting);
+        let waiting = self.wired.lock().link.as_ref().filter(|link| link.is_up()).map(Link::waiting);
         waiting.is_some_and(|(frames, bytes)| frames >= CROWDED.0 || bytes >= CROWDED.1)
     }
 
     /// The member's frames that wait for a newer table here, and the number of those that could not be read.
     pub(crate) fn arrived(&self) -> (usize, u64) {
-        self.arrivals().as_ref().map_or((0, 0), Arrivals::count)
+        self.arrivals.lock().as_ref().map_or((0, 0), Arrivals::count)
     }
 
     /// The member was removed. Returns the messages that it may not have received. Its own frames are handed on first
     /// if their table is installed, and dropped otherwise.
     pub(crate) fn close(&self) -> Vec<ToMember> {
         let link = {
-            let mut arrivals = self.arrivals();
+            let mut arrivals = self.arrivals.lock();
             if let Some(mut arrivals) = arrivals.take() {
                 // No peer is left to receive the credit.
                 let _ = arrivals.take(now_ms(), Vec::new());
             }
-            let mut wired = self.wired();
+            let mut wired = self.wired.lock();
             wired.accepted = None;
             wired.link.take()
         };
@@ -171,7 +163,7 @@ impl Channel {
 
     /// Does what is due while there is no connection. `None` after the member was removed.
     pub(super) fn idle(&self, now: u64) -> Option<Step> {
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         wired.link.as_mut()?.handle_timeout(now);
         let happened = wired.happened();
         let deadline = wired.link.as_ref()?.next_deadline();
@@ -180,7 +172,7 @@ impl Channel {
 
     /// The requested connection is open. Returns its number.
     pub(super) fn connected(&self, now: u64) -> Option<u64> {
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         wired.link.as_mut()?.connected(now);
         Some(wired.connection)
     }
@@ -192,7 +184,7 @@ impl Channel {
         (hello, rest): (&Hello, BytesMut),
         mut stream: Box<TlsStream<Socket>>,
     ) -> Result<(), (Refusal, Box<TlsStream<Socket>>)> {
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         let result = match &mut wired.link {
             Some(link) => link.accepted(now, hello, rest),
             None => Err(Refusal::UnknownMember),
@@ -218,12 +210,12 @@ impl Channel {
     }
 
     pub(super) fn take_accepted(&self) -> Option<Accepted> {
-        self.wired().accepted.take()
+        self.wired.lock().accepted.take()
     }
 
     /// A connection has ended. Without a number, none could be opened.
     pub(super) fn disconnected(&self, now: u64, connection: Option<u64>) -> Happened {
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         if connection.is_none_or(|connection| wired.connection == connection)
             && let Some(link) = &mut wired.link
         {
@@ -234,15 +226,15 @@ impl Channel {
 
     /// An arbiter begins to serve the link.
     pub(super) fn begin(&self, of_member: Arrivals) {
-        let mut arrivals = self.arrivals();
-        if self.wired().link.is_some() {
+        let mut arrivals = self.arrivals.lock();
+        if self.wired.lock().link.is_some() {
             *arrivals = Some(of_member);
         }
     }
 
     /// Hands on the frames whose table is installed now.
     pub(super) fn hand_on_held(&self) {
-        let weights = self.arrivals().as_mut().map(|arrivals| arrivals.take(now_ms(), Vec::new()));
+        let weights = self.arrivals.lock().as_mut().map(|arrivals| arrivals.take(now_ms(), Vec::new()));
         if let Some(weights) = weights.filter(|weights| !weights.is_empty()) {
             self.handed_on(weights);
         }
@@ -251,7 +243,7 @@ impl Channel {
     /// Does what is due, and hands on the frames that were read. Returns their credit. `None` if the link uses
     /// another connection.
     pub(super) fn take(&self, connection: u64, input: &mut BytesMut) -> Option<(Happened, Vec<Weight>)> {
-        let mut arrivals = self.arrivals();
+        let mut arrivals = self.arrivals.lock();
         let arrivals = arrivals.as_mut()?;
         let now = now_ms();
         let (happened, frames) = self.frames(now, connection, input)?;
@@ -259,7 +251,7 @@ impl Channel {
     }
 
     fn frames(&self, now: u64, connection: u64, input: &mut BytesMut) -> Option<(Happened, Vec<Arrived>)> {
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         if wired.connection != connection {
             return None;
         }
@@ -283,7 +275,7 @@ impl Channel {
         handed_on: Vec<Weight>,
         out: Option<(usize, &mut Vec<Bytes>)>,
     ) -> Option<u64> {
-        let mut wired = self.wired();
+        let mut wired = self.wired.lock();
         let is_current = wired.connection == connection;
         let link = wired.link.as_mut()?;
         handed_on.into_iter().for_each(|weight| link.handed_on(weight));

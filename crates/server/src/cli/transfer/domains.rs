@@ -10,7 +10,7 @@ use stentor_entities::transfer::Rehearsal;
 use stentor_entities::{Archive, Hosts, Profile, UserLimits};
 use stentor_transfer::{Credentials, Owner};
 
-use super::server::{call, lock};
+use super::server::call;
 
 /// The hash functions of SCRAM, the strongest first.
 const HASHES: [&str; 3] = ["SHA-512", "SHA-256", "SHA-1"];
@@ -30,14 +30,15 @@ impl Domain {
     /// Takes note of an account's password. A clear one gets keys for all hash functions.
     pub(super) fn note(&self, credentials: &Credentials) {
         if credentials.password.is_none() && !credentials.keys.is_empty() {
-            lock(&self.lacking)
+            self.lacking
+                .lock()
                 .extend(HASHES.into_iter().filter(|hash| !credentials.keys.contains_key(*hash)));
         }
     }
 
     /// The setting without which some clients cannot log in, if the domain lacks it.
     fn mechanisms(&self) -> Option<String> {
-        let lacking = lock(&self.lacking);
+        let lacking = self.lacking.lock();
         let is_needed = self.facts.hashes.iter().any(|offered| lacking.contains(offered.as_str()));
         let common = HASHES.into_iter().filter(|hash| !lacking.contains(hash));
         let common: Vec<String> = common.map(|hash| format!("\"SCRAM-{hash}\"")).collect();

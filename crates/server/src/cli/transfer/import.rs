@@ -19,7 +19,7 @@ use super::domains::Domains;
 use super::owner::Run;
 use super::postgres::Postgres;
 use super::renewal::Server;
-use super::server::{Stop, Ticker, call, lock};
+use super::server::{Stop, Ticker, call};
 use super::summary::Summary;
 
 /// Owners that are under way at once. Each has a thread and a connection. Some connections stay for other commands.
@@ -144,21 +144,21 @@ fn domains(
 /// Calls `take` with each owner, on several threads. The owners of one kind are finished before the next kind begins.
 /// After a failure no further owner begins.
 fn each_owner(spool: &Mutex<Spool>, take: impl Fn(&Owner) -> Result<(), Stop> + Sync) -> Result<(), Stop> {
-    let next = Mutex::new(lock(spool).owner_after(None).map_err(Stop::from));
+    let next = Mutex::new(spool.lock().owner_after(None).map_err(Stop::from));
     loop {
-        let Ok(Some(kind)) = lock(&next).as_ref().map(|next| next.as_ref().map(discriminant)).map_err(drop)
+        let Ok(Some(kind)) = next.lock().as_ref().map(|next| next.as_ref().map(discriminant)).map_err(drop)
         else {
             break;
         };
         let advance = || {
-            let mut next = lock(&next);
+            let mut next = next.lock();
             let owner = next.as_mut().ok()?.take_if(|owner| discriminant(owner) == kind)?;
-            *next = lock(spool).owner_after(Some(&owner)).map_err(Stop::from);
+            *next = spool.lock().owner_after(Some(&owner)).map_err(Stop::from);
             Some(owner)
         };
         let work = || {
             if let Err(stop) = std::iter::from_fn(advance).try_for_each(|owner| take(&owner)) {
-                *lock(&next) = Err(stop);
+                *next.lock() = Err(stop);
             }
         };
         std::thread::scope(|scope| {
@@ -167,5 +167,5 @@ fn each_owner(spool: &Mutex<Spool>, take: impl Fn(&Owner) -> Result<(), Stop> + 
             work();
         });
     }
-    std::mem::replace(&mut *lock(&next), Ok(None)).map(drop)
+    std::mem::replace(&mut *next.lock(), Ok(None)).map(drop)
 }

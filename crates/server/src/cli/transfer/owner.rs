@@ -21,7 +21,7 @@ use stentor_transfer::{
 
 use super::domains::Domain;
 use super::renewal::{Difference, Renewer, USED};
-use super::server::{Stop, Ticker, ask, ask_files, lock, progress};
+use super::server::{Stop, Ticker, ask, ask_files, progress};
 use super::summary::Summary;
 use crate::cli::files::failure;
 
@@ -77,12 +77,12 @@ impl<'a> Run<'a> {
             ticker: Ticker::new(terminal.output),
             began: Instant::now(),
             done: AtomicU64::new(0),
-            total: lock(spool).added(),
+            total: spool.lock().added(),
         }
     }
 
     pub(super) fn into_summary(self) -> Summary {
-        let mut summary = std::mem::take(&mut *lock(&self.summary));
+        let mut summary = std::mem::take(&mut *self.summary.lock());
         summary.report.sort();
         summary
     }
@@ -99,7 +99,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let mut plan = Plan::new(self.spool, owner, Context::now())?;
-        plan.report_repeated(&mut lock(&self.summary).report);
+        plan.report_repeated(&mut self.summary.lock().report);
         let mut left = plan.size();
         let mut advance = |pieces: u64| {
             self.advance(pieces.min(left));
@@ -113,7 +113,7 @@ impl<'a> Run<'a> {
             }
             Difference::None => {
                 plan.credentials.iter().for_each(|credentials| domain.note(credentials));
-                let summary = &mut *lock(&self.summary);
+                let summary = &mut *self.summary.lock();
                 summary.imported_before += 1;
                 summary.report.count_owner(owner);
                 true
@@ -122,13 +122,13 @@ impl<'a> Run<'a> {
                 match self.is_dry
                     || self.send(owner, (&portion, None), Progress::Stored(0))?.0 != Progress::Exists
                 {
-                    true => lock(&self.summary).report.change(owner, reason),
-                    false => lock(&self.summary).report.leave_out(owner, USED),
+                    true => self.summary.lock().report.change(owner, reason),
+                    false => self.summary.lock().report.leave_out(owner, USED),
                 }
                 false
             }
             Difference::Refused(reason) => {
-                lock(&self.summary).report.leave_out(owner, reason);
+                self.summary.lock().report.leave_out(owner, reason);
                 false
             }
             Difference::RemovedBefore => false,
@@ -170,13 +170,13 @@ impl<'a> Run<'a> {
             }
             if progress == Progress::Exists {
                 let exists = "everything of it: it exists here already, and was not changed";
-                lock(&self.summary).report.leave_out(owner, if renewer.is_some() { USED } else { exists });
+                self.summary.lock().report.leave_out(owner, if renewer.is_some() { USED } else { exists });
                 return Ok(false);
             }
             // Later remarks can depend on any piece but an archived message.
             let is_archived = |piece: &Piece| matches!(piece, Piece::Message(it) if !it.is_waiting);
             if is_plain && (is_last || written.portion.pieces.iter().all(is_archived)) {
-                written.count_archived(owner, &mut lock(&self.summary).report);
+                written.count_archived(owner, &mut self.summary.lock().report);
                 self.note(owner, &written.portion, Vec::new());
                 continue;
             }
@@ -192,7 +192,7 @@ impl<'a> Run<'a> {
             return Err(changed_meanwhile(owner).into());
         }
         plan.credentials.iter().for_each(|credentials| domain.note(credentials));
-        let summary = &mut *lock(&self.summary);
+        let summary = &mut *self.summary.lock();
         match renewer.map(|renewer| renewer.lifts_ban) {
             None => summary.imported_before += u64::from(progress == Progress::FinishedBefore),
             Some(lifts_ban) => {
@@ -245,7 +245,7 @@ impl<'a> Run<'a> {
 
     /// Counts the pieces that come, and names the others.
     fn note(&self, owner: &Owner, portion: &Portion, remarks: Vec<Remark>) {
-        let (report, mut left_out) = (&mut lock(&self.summary).report, Vec::new());
+        let (report, mut left_out) = (&mut self.summary.lock().report, Vec::new());
         for Remark { piece: at, text, is_left_out } in remarks {
             let Some(piece) = at.and_then(|at| portion.pieces.get(at)) else {
                 report.change(owner, &text);
@@ -271,14 +271,14 @@ impl<'a> Run<'a> {
             advance(1);
             if domain.facts.file_days.is_none() {
                 let reason = "files: this server has no uploads; they need web.listen and [host.upload]";
-                lock(&self.summary).report.leave_out(path, reason);
+                self.summary.lock().report.leave_out(path, reason);
             } else {
                 total += self.file(plan, slot, Path::new(&path))?;
             }
         }
         if total > domain.facts.file_bytes_max {
             let reason = "its files exceed upload.account_bytes_max, so its next upload deletes some of them";
-            lock(&self.summary).report.change(owner, reason);
+            self.summary.lock().report.change(owner, reason);
         }
         Ok(())
     }
@@ -288,7 +288,8 @@ impl<'a> Run<'a> {
         let failed = |error: std::io::Error| failure(path, &error);
         let mut file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                lock(&self.summary)
+                self.summary
+                    .lock()
                     .report
                     .leave_out(path.display(), "files: the old server has just deleted it");
                 return Ok(0);
@@ -300,12 +301,12 @@ impl<'a> Run<'a> {
         if plan.known.is_some() && ask_files(self.terminal, &end)? != FileAnswer::Missing {
             return Ok(bytes);
         }
-        lock(&self.summary).report.count("files", 1);
+        self.summary.lock().report.count("files", 1);
         if self.is_dry {
             return Ok(bytes);
         }
         let account = key_of(&plan.contents.owner).map(|key| key.jid().to_string()).unwrap_or_default();
-        let _sending = lock(&self.sending);
+        let _sending = self.sending.lock();
         loop {
             let mut part = Vec::new();
             file.by_ref().take(PART_BYTES as u64).read_to_end(&mut part).map_err(failed)?;

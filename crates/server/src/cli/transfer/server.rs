@@ -1,7 +1,7 @@
 //! The running server, as both commands use it.
 
+use parking_lot::Mutex;
 use std::cell::Cell;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
@@ -84,11 +84,6 @@ pub(super) fn unexpected() -> Failure {
     Failure::new(ControlErrorKind::Fault, "the server's version does not fit this command")
 }
 
-/// Locks a value that threads share. A panic of one ends the command anyway.
-pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Prints the progress now and then.
 pub(super) struct Ticker(Output, Mutex<Instant>);
 
@@ -98,7 +93,7 @@ impl Ticker {
     }
 
     pub(super) fn tick(&self, line: impl FnOnce() -> String) {
-        let mut last = lock(&self.1);
+        let mut last = self.1.lock();
         if last.elapsed() >= PROGRESS_PAUSE {
             *last = Instant::now();
             self.0.progress(&line());
