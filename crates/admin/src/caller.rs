@@ -142,7 +142,10 @@ impl Caller {
     }
 
     /// Refuses, and logs, an operation that [`Self::may_call`] does not allow.
-    pub(crate) fn expect_role(&self, about: &About) -> Answer<()> {
+    ///
+    /// # Errors
+    /// The role is too low, or only the control socket offers the operation.
+    pub fn expect_role(&self, about: &About) -> Answer<()> {
         if self.may_call(about) {
             return Ok(());
         }

@@ -5,12 +5,13 @@ use std::io;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, X_CONTENT_TYPE_OPTIONS};
 use actix_web::{HttpResponse, HttpResponseBuilder, web};
 use futures_util::{StreamExt as _, stream};
-use serde_json::{Value, json};
-use stentor_admin::operations::user_export::Exported;
-use stentor_admin::{Answer, ControlError, Effect, Entry};
+use serde_json::Value;
+use stentor_admin::operations::user_export::{self, Exported};
+use stentor_admin::{About, Answer, ControlError, Effect, Entry, Operation};
 
 use crate::answers::{at, keys, plain, rest};
-use crate::visit::Visit;
+use crate::view::address;
+use crate::visit::{Visit, parse_required};
 
 /// Without it, Excel does not read the file as UTF-8.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
@@ -26,9 +27,16 @@ pub(crate) fn download(name: &str, media_type: &str) -> HttpResponseBuilder {
     answer
 }
 
+/// The URL that downloads the result of an operation with these values.
+pub(crate) fn export_url(about: &About, values: &[(&str, &str)]) -> String {
+    address(&format!("/console/export/{}", about.name), values)
+}
+
 /// The data of an account, as XEP-0227.
 pub(crate) async fn account(visit: &Visit, jid: &str) -> Answer<HttpResponse> {
-    let Exported { xml, .. } = visit.ask("user.export", json!({ "jid": jid })).await?;
+    visit.caller.expect_role(&user_export::Export::ABOUT)?;
+    let input = user_export::Export { jid: parse_required("jid", jid)? };
+    let Exported { xml, .. } = visit.call(&input).await?;
     Ok(download("account.xml", "application/xml").body(xml))
 }
 

@@ -6,7 +6,8 @@ use actix_web::rt::time::timeout;
 use actix_web::{HttpRequest, HttpResponse, web};
 use data_encoding::BASE64URL_NOPAD;
 use stentor_admin::listener::Security;
-use stentor_admin::{Answer, Caller, Context, ControlError, Entry, read_body};
+use stentor_admin::operations::user_export;
+use stentor_admin::{Answer, Caller, Context, ControlError, Entry, Operation, read_body};
 use stentor_http::browser::is_from_another_site;
 
 use crate::forms::{self, Outcome};
@@ -72,7 +73,9 @@ async fn show(visit: &Visit, request: &HttpRequest) -> Answer<HttpResponse> {
     if let Some(name) = visit.path.strip_prefix("/console/export/") {
         return match name {
             _ if !is_own => Err(foreign()),
-            "user.export" => export::account(visit, visit.parameter("jid")).await,
+            _ if name == user_export::Export::ABOUT.name => {
+                export::account(visit, visit.parameter("jid")).await
+            }
             _ => export::csv(visit, Entry::named(name)?).await,
         };
     }

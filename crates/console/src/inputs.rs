@@ -1,12 +1,12 @@
 //! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
 
-use serde_json::{Value, json};
-use stentor_admin::operations::user_list::UserEntry;
-use stentor_admin::{Answer, Entry, Field, FieldKind, Page};
+use serde_json::Value;
+use stentor_admin::operations::user_list;
+use stentor_admin::{Answer, Entry, Field, FieldKind};
 
 use crate::answers::{at, plain};
 use crate::limits::PICKED_MAX;
-use crate::visit::{Values, Visit};
+use crate::visit::{Values, Visit, parse_optional};
 use crate::words::{label, sentence};
 
 /// Fields that nobody fills in. Buttons set them, or the owner of an account does.
@@ -47,9 +47,8 @@ impl Known {
         if !is_new
             && fields.iter().any(|it| takes_account(it) && (it.is_list || values.get(&it.name).is_empty()))
         {
-            let input = json!({ "host": named, "limit": PICKED_MAX });
-            let list: Answer<Page<UserEntry>> = visit.ask("user.list", input).await;
-            known.accounts = list.into_iter().flat_map(|list| list.entries).map(|user| user.jid).collect();
+            known.accounts =
+                first_accounts(visit, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
         }
         if let Some((_, show, place)) = SHOWN_BY.into_iter().find(|(name, ..)| *name == entry.about.name) {
             let input =
@@ -132,6 +131,18 @@ impl Known {
         let rest: Vec<_> = value.lines().filter(|line| !offered.iter().any(|word| word == line)).collect();
         Input { value: if field.is_list { rest.join("\n") } else { value.clone() }, boxes, field }
     }
+}
+
+/// The addresses of the first accounts of a host, or of all hosts if `host` is empty.
+async fn first_accounts(visit: &Visit, host: &str) -> Answer<Vec<String>> {
+    let input = user_list::List {
+        host: parse_optional("host", host)?,
+        prefix: None,
+        limit: Some(PICKED_MAX as u16),
+        after: None,
+    };
+    let list = visit.call(&input).await?;
+    Ok(list.entries.into_iter().map(|user| user.jid).collect())
 }
 
 fn takes_account(field: &Field) -> bool {

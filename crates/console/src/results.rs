@@ -4,13 +4,14 @@ use askama::Template;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use stentor_admin::operations::ban::Removal;
-use stentor_admin::operations::contacts::{AddressEntry, ContactEntry};
-use stentor_admin::operations::files::FileEntry;
-use stentor_admin::operations::history::MessageEntry;
-use stentor_admin::operations::nodes::NodeEntry;
+use stentor_admin::operations::contacts::{self, AddressEntry, ContactEntry};
+use stentor_admin::operations::files::{self, FileEntry};
+use stentor_admin::operations::history::{self, MessageEntry};
+use stentor_admin::operations::nodes::{self, NodeEntry};
 use stentor_admin::operations::space::Space;
 use stentor_admin::operations::trace::{Traced, TracedMessage};
-use stentor_admin::{Effect, Entry};
+use stentor_admin::operations::{sending, users};
+use stentor_admin::{Effect, Entry, Operation};
 
 use crate::answers::{self, at};
 use crate::limits::SENTENCES_MAX;
@@ -44,7 +45,7 @@ fn read<T: DeserializeOwned>(value: &Value) -> Option<T> {
 fn own(page: &mut Page, visit: &Visit, name: &str, input: &Value, output: &Value) -> Option<()> {
     let (jid, entries) = (at(input, &["jid"]).as_str().unwrap_or_default(), at(output, &["entries"]));
     let action =
-        |label, name, more: &[(&str, &str)]| visit.action(label, name, &[&[("jid", jid)], more].concat());
+        |label, about, more: &[(&str, &str)]| visit.action(label, about, &[&[("jid", jid)], more].concat());
     match name {
         "user.ban" => page.add(Sentences { lines: ban(&read(output)?) }),
         "trace" => trace(page, read(output)?),
@@ -54,7 +55,7 @@ fn own(page: &mut Page, visit: &Visit, name: &str, input: &Value, output: &Value
             page.add(messages(visit, at(input, &["room"]).as_str(), read(entries)?))
         }
         "contact.list" => {
-            page.set_actions([action("Add a contact", "user.befriend", &[]).map(Link::main)]);
+            page.set_actions([action("Add a contact", &users::Befriend::ABOUT, &[]).map(Link::main)]);
             let mut table =
                 Table::new("", &["Contact", "Presence", "Headings"], "The account has no contacts.");
             for ContactEntry { jid: contact, name, groups, subscription, .. } in read::<Vec<_>>(entries)? {
@@ -64,7 +65,7 @@ fn own(page: &mut Page, visit: &Visit, name: &str, input: &Value, output: &Value
                     "from" => "The contact sees the account",
                     _ => "Neither sees the other",
                 };
-                let remove = action("Remove", "contact.remove", &[("contact", &contact)]);
+                let remove = action("Remove", &contacts::Remove::ABOUT, &[("contact", &contact)]);
                 let cells = vec![
                     Cell::text(contact).with_note(name.unwrap_or_default()),
                     Cell::text(presence),
@@ -75,27 +76,30 @@ fn own(page: &mut Page, visit: &Visit, name: &str, input: &Value, output: &Value
             page.add(table);
         }
         "block.list" => {
-            page.set_actions([action("Block an address", "block.add", &[]).map(Link::main)]);
+            page.set_actions([action("Block an address", &contacts::Block::ABOUT, &[]).map(Link::main)]);
             let mut table = Table::new("", &["Address"], "The account has blocked nobody.");
             for AddressEntry { jid } in read::<Vec<_>>(entries)? {
-                table.add(vec![Cell::text(&jid)], [action("Unblock", "block.remove", &[("address", &jid)])]);
+                table.add(
+                    vec![Cell::text(&jid)],
+                    [action("Unblock", &contacts::Unblock::ABOUT, &[("address", &jid)])],
+                );
             }
             page.add(table);
         }
         "node.list" => {
             page.set_actions([
-                action("Subscribe", "node.subscribe", &[]),
-                action("Create a node", "node.create", &[]).map(Link::main),
+                action("Subscribe", &nodes::Subscribe::ABOUT, &[]),
+                action("Create a node", &nodes::Create::ABOUT, &[]).map(Link::main),
             ]);
             let mut table =
                 Table::new("", &["Node", "Affiliation", "Subscription"], "The account has no nodes.");
             for NodeEntry { node, affiliation, subscription } in read::<Vec<_>>(entries)? {
-                let action = |label, name, is: bool| action(label, name, &[("node", &node)]).filter(|_| is);
+                let action = |label, about, is: bool| action(label, about, &[("node", &node)]).filter(|_| is);
                 let is_owner = affiliation.as_deref() == Some("owner");
                 let actions = [
-                    action("Publish", "node.publish", is_owner),
-                    action("Unsubscribe", "node.unsubscribe", subscription.is_some()),
-                    action("Delete", "node.delete", is_owner),
+                    action("Publish", &sending::Publish::ABOUT, is_owner),
+                    action("Unsubscribe", &nodes::Unsubscribe::ABOUT, subscription.is_some()),
+                    action("Delete", &nodes::Delete::ABOUT, is_owner),
                 ];
                 let states =
                     [affiliation, subscription].map(|it| Cell::text(capital(&it.unwrap_or_default())));
@@ -168,7 +172,8 @@ pub(crate) fn space(visit: &Visit, name: &str, space: &Space) -> Table {
         Table::new(&title, &[owner, "Size", &capital(&format!("{thing}s"))], "Nothing takes space.");
     for entry in &space.entries {
         let link = if owner == "Room" { rooms::link(&entry.jid) } else { accounts::link(&entry.jid) };
-        let files = visit.action("Files", "file.list", &[("jid", &entry.jid)]).filter(|_| thing == "file");
+        let files =
+            visit.action("Files", &files::List::ABOUT, &[("jid", &entry.jid)]).filter(|_| thing == "file");
         table.add(vec![link, Cell::text(bytes(entry.bytes)), Cell::text(number(entry.count))], [files]);
     }
     table
@@ -184,7 +189,7 @@ fn files(visit: &Visit, files: &[FileEntry]) -> Table {
     let mut table = Table::new(&title, &["Uploaded", "Size"], "The account has uploaded nothing.");
     for FileEntry { name, account, bytes: size, time } in files {
         let download = Link::new("Download", format!("{}/upload/{name}/file", visit.public_url(account)));
-        let delete = visit.action("Delete", "file.delete", &[("file", name), ("account", account)]);
+        let delete = visit.action("Delete", &files::Delete::ABOUT, &[("file", name), ("account", account)]);
         table.add(vec![Cell::time(time), Cell::text(bytes(*size))], [Some(download), delete]);
     }
     table
@@ -202,7 +207,9 @@ fn messages(visit: &Visit, room: Option<&str>, entries: Vec<MessageEntry>) -> Ta
         ];
         table.add(
             cells,
-            [room.and_then(|room| visit.action("Remove", "room.retract", &[("room", room), ("id", &id)]))],
+            [room.and_then(|room| {
+                visit.action("Remove", &history::Retract::ABOUT, &[("room", room), ("id", &id)])
+            })],
         );
     }
     table

@@ -1,10 +1,10 @@
 //! A request of somebody who is logged in, as pages see it.
 
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 use stentor_admin::limits::INPUT_BYTES_MAX;
-use stentor_admin::operations::domains::DomainEntry;
-use stentor_admin::{Answer, Caller, Chooser, Context, ControlError, Effect, Entry, Page};
+use stentor_admin::operations::domains;
+use stentor_admin::{About, Answer, Caller, Chooser, Context, ControlError, Effect, Operation};
 
 use crate::limits::FIELDS_MAX;
 use crate::view::{Link, Weight, address};
@@ -42,6 +42,24 @@ pub(crate) fn too_large(bytes_max: usize) -> ControlError {
     ControlError::bad_request(format!("the form has more than {bytes_max} bytes"))
 }
 
+/// Parses the text for an optional field of an operation's input. An empty text is `None`. An invalid one gets the
+/// error that the API gives for `field`.
+///
+/// A page checks the role before it parses, as [`Context::dispatch`] does.
+pub(crate) fn parse_optional<T: DeserializeOwned>(field: &str, text: &str) -> Answer<Option<T>> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    serde_json::from_value(Value::from(text))
+        .map_err(|error| ControlError::bad_request(format!("{field}: {error}")))
+}
+
+/// Parses the text for a required field of an operation's input. An empty or invalid text gets the error that the API
+/// gives for `field`.
+pub(crate) fn parse_required<T: DeserializeOwned>(field: &str, text: &str) -> Answer<T> {
+    parse_optional(field, text)?.ok_or_else(|| ControlError::bad_request(format!("missing field `{field}`")))
+}
+
 /// The fuzz body: a form that is read is within the limits, and means the same when a page sends it again.
 pub fn fuzz(bytes: &[u8]) {
     let Ok(Values(pairs)) = Values::parse(bytes, INPUT_BYTES_MAX) else { return };
@@ -73,20 +91,21 @@ impl Visit {
         Ok(Self { context, caller, proof, path: path.to_owned(), query })
     }
 
-    /// Calls an operation with the rights of the person.
+    /// Calls an operation by its name, with the rights of the person. Pages use [`Self::call`].
     pub(crate) async fn dispatch(&self, name: &str, input: Value) -> Answer<Value> {
         self.context.dispatch(&self.caller, name, input).await
     }
 
-    /// The same for a page. Keys with an empty text are left out of the input.
-    pub(crate) async fn ask<T: DeserializeOwned>(&self, name: &str, mut input: Value) -> Answer<T> {
-        input.as_object_mut().into_iter().for_each(|input| input.retain(|_, value| value != ""));
-        serde_json::from_value(self.dispatch(name, input).await?).map_err(ControlError::fault)
+    /// Calls an operation by its type, with the rights of the person.
+    pub(crate) async fn call<O: Operation>(&self, operation: &O) -> Answer<O::Output> {
+        let input = serde_json::to_value(operation).map_err(ControlError::fault)?;
+        let output = self.dispatch(O::ABOUT.name, input).await?;
+        serde_json::from_value(output).map_err(ControlError::fault)
     }
 
     /// The first page of the domains that the person may see, the first host first.
     pub(crate) async fn domains(&self) -> Vec<String> {
-        let list: Answer<Page<DomainEntry>> = self.ask("domain.list", json!({})).await;
+        let list = self.call(&domains::List { after: None }).await;
         let mut domains: Vec<_> =
             list.into_iter().flat_map(|list| list.entries).map(|it| it.domain).collect();
         let first = self.context.first_host();
@@ -144,16 +163,18 @@ impl Visit {
     }
 
     /// True if the person's role allows the operation.
-    pub(crate) fn may(&self, name: &str) -> bool {
-        Entry::named(name).is_ok_and(|entry| self.caller.may_call(&entry.about))
+    pub(crate) fn may(&self, about: &About) -> bool {
+        self.caller.may_call(about)
     }
 
     /// A button for the form of an operation, with these values filled in. The form leads back to this page. `None` if
     /// the person may not use it.
-    pub(crate) fn action(&self, label: &str, name: &str, values: &[(&str, &str)]) -> Option<Link> {
-        let about = &Entry::named(name).ok().filter(|_| self.may(name))?.about;
+    pub(crate) fn action(&self, label: &str, about: &About, values: &[(&str, &str)]) -> Option<Link> {
+        if !self.may(about) {
+            return None;
+        }
         let here = self.here_with(&[]);
-        let href = address(&format!("/console/do/{name}"), &[values, &[("_back", &here)]].concat());
+        let href = address(&format!("/console/do/{}", about.name), &[values, &[("_back", &here)]].concat());
         let is_dangerous = matches!(about.effect, Effect::Destroys | Effect::Stops);
         Some(Link {
             weight: if is_dangerous { Weight::Dangerous } else { Weight::Usual },
@@ -179,7 +200,22 @@ impl Visit {
 
 #[cfg(test)]
 mod tests {
+    use stentor_admin::inputs::Account;
+
     use super::*;
+
+    #[test]
+    fn empty_text_is_a_missing_field() {
+        assert_eq!(parse_optional::<Account>("after", ""), Ok(None));
+        let expected = ControlError::bad_request("missing field `jid`");
+        assert_eq!(parse_required::<Account>("jid", ""), Err(expected));
+    }
+
+    #[test]
+    fn invalid_text_is_refused_with_the_name_of_its_field() {
+        let expected = ControlError::bad_request("after: \"example.org\": an account is written name@domain");
+        assert_eq!(parse_optional::<Account>("after", "example.org"), Err(expected));
+    }
 
     #[test]
     fn form_is_read_up_to_each_limit() {

@@ -16,7 +16,8 @@ use crate::limits::GROUPS_OF_INVITATION_MAX;
 use crate::qr::qr_lines;
 use crate::{About, Answer, Caller, Context, ControlError, Effect, Identity, Operation, Role, Target};
 
-const DAYS: u16 = 7;
+/// The default number of days for which an invitation is valid.
+pub const DAYS: u16 = 7;
 const DAYS_MAX: u16 = 365;
 
 /// Invite somebody: print a link and a QR code that create an account

@@ -15,7 +15,8 @@ use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, MEASURED_AT_ONCE};
 use crate::walk::{Owners, Walk};
 use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
 
-const LARGEST: u16 = 20;
+/// The default length of a ranking.
+pub const LARGEST: u16 = 20;
 
 /// Counts read all the data, so those of one process take turns.
 static TURN: Semaphore = Semaphore::const_new(1);

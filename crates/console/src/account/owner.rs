@@ -5,14 +5,13 @@ use std::net::IpAddr;
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use askama::Template;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use stentor_admin::inputs::Account;
-use stentor_admin::operations::devices::DeviceEntry;
-use stentor_admin::operations::invitations::InvitationDetails;
-use stentor_admin::operations::profiles::Profile;
-use stentor_admin::operations::user_export::Exported;
-use stentor_admin::{Answer, Caller, Chooser, Context, ControlError, Identity, Listing, Role, qr};
+use stentor_admin::inputs::{Account, Password};
+use stentor_admin::operations::devices::{self, DeviceEntry};
+use stentor_admin::operations::invitations::{self, InvitationDetails};
+use stentor_admin::operations::profiles::{self, Profile};
+use stentor_admin::operations::user_export::{self, Exported};
+use stentor_admin::operations::{invitation_list, users};
+use stentor_admin::{Answer, Caller, Chooser, Context, Identity, Operation, Role, qr};
 use stentor_http::{Frame, Language};
 
 use super::{page, problem, with_login};
@@ -85,18 +84,18 @@ impl<'a> Owner<'a> {
         Self { context, frame, peer, jid, login: Login { caller, secret: secret.to_owned() } }
     }
 
-    /// Calls an operation whose input has the account under `key`.
-    async fn call<T: DeserializeOwned>(&self, name: &str, key: &str, mut input: Value) -> Answer<T> {
-        input.as_object_mut().and_then(|input| input.insert(key.to_owned(), self.jid.as_str().into()));
-        serde_json::from_value(self.context.dispatch(&self.login.caller, name, input).await?)
-            .map_err(ControlError::fault)
+    /// Calls an operation with the rights of the owner. Its input must name the owner's own account.
+    async fn call<O: Operation>(&self, operation: O) -> Answer<O::Output> {
+        self.context.call(&self.login.caller, operation).await
     }
 
     async fn invitations(&self) -> Answer<Option<usize>> {
         if !self.context.do_users_invite(self.jid.domain()) {
             return Ok(None);
         }
-        let open: Listing<Value> = self.call("invitation.list", "contact", json!({})).await?;
+        let input =
+            invitation_list::List { host: None, contact: Some(self.jid.clone()), after: None, limit: None };
+        let open = self.call(input).await?;
         Ok(Some(open.entries.len()))
     }
 
@@ -111,8 +110,8 @@ impl<'a> Owner<'a> {
             jid: self.jid.as_str(),
             proof: self.login.proof(),
             note,
-            profile: self.call("profile.show", "jid", json!({})).await?,
-            devices: self.call("client.list", "jid", json!({})).await?,
+            profile: self.call(profiles::Show { jid: self.jid.clone() }).await?,
+            devices: self.call(devices::List { jid: self.jid.clone() }).await?,
             invitations: self.invitations().await?,
             length_min: self.length_min(),
         };
@@ -139,17 +138,25 @@ impl<'a> Owner<'a> {
 
     /// The inner error is the id of a message.
     async fn attempt(&self, action: &str, values: &Values) -> Answer<Result<HttpResponse, &'static str>> {
-        let (name, key, input) = match (action, self.length_min()) {
+        let jid = self.jid.clone();
+        match (action, self.length_min()) {
             ("logout", _) => {
                 self.context.log_out_owner(&self.login.secret).await?;
                 return Ok(Ok(with_login(redirect("./"), "")));
             }
             ("export", _) => {
-                let Exported { xml, .. } = self.call("user.export", "jid", json!({})).await?;
+                let Exported { xml, .. } = self.call(user_export::Export { jid }).await?;
                 return Ok(Ok(download("account.xml", "application/xml").body(xml)));
             }
             ("invite", _) if self.invitations().await?.is_some_and(|open| open < OWN_INVITATIONS_MAX) => {
-                let InvitationDetails { url, uri, .. } = self.call("invite", "contact", json!({})).await?;
+                let input = invitations::Invite {
+                    contact: Some(jid),
+                    host: None,
+                    name: None,
+                    groups: Vec::new(),
+                    days: invitations::DAYS,
+                };
+                let InvitationDetails { url, uri, .. } = self.call(input).await?;
                 return self.page(StatusCode::OK, Note::Link(url.unwrap_or(uri))).await.map(Ok);
             }
             ("password" | "delete", Some(_))
@@ -159,7 +166,7 @@ impl<'a> Owner<'a> {
             }
             ("password", Some(length_min)) => return self.change_password(values, length_min).await,
             ("delete", Some(_)) => {
-                self.call::<Value>("user.remove", "jid", json!({})).await?;
+                self.call(users::Remove { jid }).await?;
                 let page = self.frame.page(StatusCode::OK, &self.frame.language.text("account-deleted"), "");
                 return Ok(Ok(with_login(page, "")));
             }
@@ -167,13 +174,17 @@ impl<'a> Owner<'a> {
                 let name: String = values.get("name").trim().chars().take(NAME_CHARS_MAX).collect();
                 let picture = Some(values.get("picture")).filter(|picture| !picture.is_empty());
                 let picture = if values.get("no-picture").is_empty() { picture } else { Some("") };
-                ("profile.change", "jid", json!({ "name": name, "picture": picture }))
+                self.call(profiles::Change { jid, name: Some(name), picture: picture.map(str::to_owned) })
+                    .await?;
             }
-            ("device", _) => ("client.remove", "jid", json!({ "id": values.get("id") })),
-            ("withdraw", _) => ("invitation.revoke", "contact", json!({})),
+            ("device", _) => {
+                self.call(devices::Remove { jid, id: values.get("id").to_owned() }).await?;
+            }
+            ("withdraw", _) => {
+                self.call(invitation_list::Revoke { id: None, contact: Some(jid) }).await?;
+            }
             _ => return Ok(Err("account-refused")),
-        };
-        self.call::<Value>(name, key, input).await?;
+        }
         Ok(Ok(redirect("./?account-saved")))
     }
 
@@ -190,7 +201,8 @@ impl<'a> Owner<'a> {
         if new.chars().count() < length_min {
             return Ok(Err("refused-short"));
         }
-        match self.call::<Value>("user.passwd", "jid", json!({ "password": new })).await {
+        let input = users::Passwd { jid: self.jid.clone(), password: Password::new(new.to_owned()) };
+        match self.call(input).await {
             Err(error) if error.status() == 422 => return Ok(Err("refused-password")),
             changed => changed?,
         };

@@ -1,19 +1,19 @@
 //! Who may administer the server, and what they have done: tokens, administrators' accounts, and the audit log.
 
-use serde_json::json;
-use stentor_admin::operations::administrators::AdministratorEntry;
-use stentor_admin::operations::audit::AuditEntry;
-use stentor_admin::operations::tokens::TokenEntry;
-use stentor_admin::{Answer, Outcome, Page as List};
+use stentor_admin::operations::administrators::{self, AdministratorEntry};
+use stentor_admin::operations::audit::{self, AuditEntry};
+use stentor_admin::operations::tokens;
+use stentor_admin::{Answer, Operation, Outcome, Page as List};
 
 use super::{AUDIT, TOKENS, accounts};
+use crate::export::export_url;
 use crate::limits::PAGE_ROWS;
-use crate::view::{Cell, Filters, Link, Page, Table, Tone, address};
-use crate::visit::Visit;
+use crate::view::{Cell, Filters, Link, Page, Table, Tone};
+use crate::visit::{Visit, parse_optional};
 
 pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
-    let list: List<TokenEntry> =
-        visit.ask("token.list", json!({ "after": visit.parameter("after") })).await?;
+    let after = parse_optional("after", visit.parameter("after"))?;
+    let list = visit.call(&tokens::List { after }).await?;
     let mut tokens = Table::new("Tokens", &["Name", "Role", "Created", "Expires"], "There are no tokens.");
     for token in &list.entries {
         let cells = vec![
@@ -22,7 +22,7 @@ pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
             Cell::time(&token.created),
             token.expires.as_deref().map_or(Cell::text("never"), Cell::time),
         ];
-        tokens.add(cells, [visit.action("Delete", "token.revoke", &[("id", &token.id)])]);
+        tokens.add(cells, [visit.action("Delete", &tokens::Revoke::ABOUT, &[("id", &token.id)])]);
     }
     tokens.pages = visit.pages(list.entries.last().filter(|_| list.has_more).map(|last| last.id.as_str()));
     let mut page = Page::new(TOKENS, "Tokens and roles");
@@ -30,8 +30,8 @@ pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
         "A token lets a program use the API. An account with a role can log in here with its password."
             .to_owned();
     page.set_actions([
-        visit.action("Give an account a role", "admin.grant", &[]),
-        visit.action("Create a token", "token.create", &[]).map(Link::main),
+        visit.action("Give an account a role", &administrators::Grant::ABOUT, &[]),
+        visit.action("Create a token", &tokens::Create::ABOUT, &[]).map(Link::main),
     ]);
     page.add(tokens);
     page.add(administrators(visit).await?);
@@ -39,17 +39,22 @@ pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
 }
 
 async fn administrators(visit: &Visit) -> Answer<Table> {
-    let list: List<AdministratorEntry> = visit.ask("admin.list", json!({})).await?;
+    let list = visit.call(&administrators::List { after: None }).await?;
     let mut table =
         Table::new("Accounts with a role", &["Account", "Role", "Since"], "No account has a role.");
     for AdministratorEntry { jid, role, domain, since, .. } in &list.entries {
         let cells = vec![accounts::link(jid), Cell::text(role.within(domain.as_deref())), Cell::time(since)];
-        table.add(cells, [visit.action("Take the role away", "admin.revoke", &[("jid", jid)])]);
+        table.add(
+            cells,
+            [visit.action("Take the role away", &administrators::Revoke::ABOUT, &[("jid", jid)])],
+        );
     }
     let last = list.entries.last().filter(|_| list.has_more);
-    table
-        .pages
-        .extend(last.and_then(|last| visit.action("Next page", "admin.list", &[("after", &last.jid)])));
+    table.pages.extend(
+        last.and_then(|last| {
+            visit.action("Next page", &administrators::List::ABOUT, &[("after", &last.jid)])
+        }),
+    );
     Ok(table)
 }
 
@@ -57,13 +62,19 @@ pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
     let filters = [("operation", "What"), ("about", "About"), ("by", "Who")];
     let [operation, about, by] = filters.map(|(name, _)| visit.parameter(name));
     let after = visit.parameter("after").parse::<u64>().ok();
-    let input =
-        json!({ "operation": operation, "about": about, "by": by, "after": after, "limit": PAGE_ROWS });
-    let export = address(
-        "/console/export/audit",
+    let input = audit::List {
+        domain: None,
+        operation: parse_optional("operation", operation)?,
+        about: parse_optional("about", about)?,
+        by: parse_optional("by", by)?,
+        after,
+        limit: PAGE_ROWS as u32,
+    };
+    let export = export_url(
+        &audit::List::ABOUT,
         &[("operation", operation), ("about", about), ("by", by), ("limit", "500")],
     );
-    let List { entries, has_more, .. }: List<AuditEntry> = visit.ask("audit", input).await?;
+    let List { entries, has_more, .. } = visit.call(&input).await?;
     let mut table = Table::new("", &["What", "About", "Who", "When", "Outcome"], "There is no such entry.");
     for AuditEntry { time: when, deed, .. } in &entries {
         let mut about =

@@ -1,14 +1,13 @@
 //! The programs that the settings connect with the server: components, webhooks and directories.
 
-use serde_json::json;
-use stentor_admin::operations::components::ComponentEntry;
-use stentor_admin::operations::ldap::Report;
-use stentor_admin::operations::webhooks::WebhookList;
-use stentor_admin::{Answer, Page as List};
+use stentor_admin::operations::components::{self, ComponentEntry};
+use stentor_admin::operations::ldap;
+use stentor_admin::operations::webhooks::{self, WebhookList};
+use stentor_admin::{Answer, Operation};
 
 use super::{COMPONENTS, LDAP, WEBHOOKS};
 use crate::view::{Cell, Page, Table, Tone};
-use crate::visit::Visit;
+use crate::visit::{Visit, parse_required};
 use crate::words::{number, sentence};
 
 fn page(section: &'static str, title: &str, intro: &str, table: Table) -> Page {
@@ -24,7 +23,7 @@ fn state(failure: Option<&str>) -> Cell {
 }
 
 pub(super) async fn components(visit: &Visit) -> Answer<Page> {
-    let list: List<ComponentEntry> = visit.ask("component.list", json!({})).await?;
+    let list = visit.call(&components::List {}).await?;
     let mut table =
         Table::new("", &["Component", "State", "Stanzas that wait"], "The settings have no component.");
     for ComponentEntry { domain, names, is_connected, waiting } in list.entries {
@@ -39,7 +38,7 @@ pub(super) async fn components(visit: &Visit) -> Answer<Page> {
 }
 
 pub(super) async fn webhooks(visit: &Visit) -> Answer<Page> {
-    let WebhookList { webhooks } = visit.ask("webhook.list", json!({})).await?;
+    let WebhookList { webhooks } = visit.call(&webhooks::List {}).await?;
     let columns = ["Webhook", "State", "Events that wait", "Last delivery"];
     let mut table = Table::new("", &columns, "The settings have no webhook.");
     for webhook in webhooks {
@@ -49,7 +48,7 @@ pub(super) async fn webhooks(visit: &Visit) -> Answer<Page> {
             Cell::text(number(webhook.backlog_events)),
             webhook.delivered.as_deref().map_or(Cell::text("never"), Cell::time),
         ];
-        table.add(cells, [visit.action("Test", "webhook.test", &[("name", &webhook.name)])]);
+        table.add(cells, [visit.action("Test", &webhooks::Test::ABOUT, &[("name", &webhook.name)])]);
     }
     Ok(page(
         WEBHOOKS,
@@ -64,10 +63,8 @@ pub(super) async fn directories(visit: &Visit) -> Answer<Page> {
         Table::new("", &["Domain", "State", "People", "Last round"], "No domain has a directory.");
     for domain in visit.domains().await {
         let values = [("domain", domain.as_str())];
-        let [state, people, ended] = match visit
-            .ask::<Report>("ldap.status", json!({ "domain": domain }))
-            .await
-        {
+        let input = ldap::Status { domain: parse_required("domain", &domain)? };
+        let [state, people, ended] = match visit.call(&input).await {
             Ok(report) => {
                 [state(report.error.as_deref()), Cell::text(number(report.people)), Cell::time(&report.ended)]
             }
@@ -78,8 +75,8 @@ pub(super) async fn directories(visit: &Visit) -> Answer<Page> {
             Err(error) => return Err(error),
         };
         let actions = [
-            visit.action("Details", "ldap.status", &values),
-            visit.action("Follow now", "ldap.sync", &values),
+            visit.action("Details", &ldap::Status::ABOUT, &values),
+            visit.action("Follow now", &ldap::Synchronise::ABOUT, &values),
         ];
         table.add(vec![Cell::text(&domain), state, people, ended], actions);
     }

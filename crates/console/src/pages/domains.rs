@@ -1,18 +1,18 @@
 //! The list of domains, and that of their certificates.
 
-use serde_json::json;
-use stentor_admin::operations::certificates::CertificateEntry;
-use stentor_admin::operations::domains::DomainEntry;
-use stentor_admin::{Answer, Page as List};
+use stentor_admin::operations::certificates::{self, CertificateEntry};
+use stentor_admin::operations::dns;
+use stentor_admin::operations::domains::{self, DomainEntry};
+use stentor_admin::{Answer, Operation, Page as List};
 
 use super::{ACCOUNTS, CERTIFICATES, DOMAINS, GROUPS, ROOMS};
 use crate::view::{Cell, Link, Page, Table, Tone, address};
-use crate::visit::Visit;
+use crate::visit::{Visit, parse_optional};
 use crate::words::{capital, sentence};
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let input = json!({ "after": visit.parameter("after") });
-    let List { entries, has_more, .. }: List<DomainEntry> = visit.ask("domain.list", input).await?;
+    let after = parse_optional("after", visit.parameter("after"))?;
+    let List { entries, has_more, .. } = visit.call(&domains::List { after }).await?;
     let is_global = visit.caller.domain.is_none();
     let mut table = Table::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
@@ -29,21 +29,25 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         let values = [("domain", domain.as_str())];
         // A host of the configuration changes only there.
         let change =
-            |label, name| visit.action(label, name, &values).filter(|_| profile.is_some() && is_global);
+            |label, about| visit.action(label, about, &values).filter(|_| profile.is_some() && is_global);
         let actions = [
             Some(Link::new("Accounts", address(ACCOUNTS, &values))),
             Some(Link::new("Groups", address(GROUPS, &values))),
             Some(Link::new("Rooms", address(ROOMS, &values))),
-            if state == "closed" { change("Open", "domain.open") } else { change("Close", "domain.close") },
-            change("Delete", "domain.remove"),
+            if state == "closed" {
+                change("Open", &domains::Open::ABOUT)
+            } else {
+                change("Close", &domains::Close::ABOUT)
+            },
+            change("Delete", &domains::Remove::ABOUT),
         ];
         table.add(cells, actions);
     }
     table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
     let mut page = Page::new(DOMAINS, "Domains");
     let actions = [
-        visit.action("Check DNS", "check.dns", &[]),
-        visit.action("Add domains", "domain.add", &[]).map(Link::main),
+        visit.action("Check DNS", &dns::Check::ABOUT, &[]),
+        visit.action("Add domains", &domains::Add::ABOUT, &[]).map(Link::main),
     ];
     page.set_actions(actions.into_iter().filter(|_| is_global));
     page.add(table);
@@ -51,11 +55,11 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
 }
 
 pub(super) async fn certificates(visit: &Visit) -> Answer<Page> {
-    let input = json!({ "after": visit.parameter("after") });
-    let List { entries, has_more, .. }: List<CertificateEntry> = visit.ask("certificate.list", input).await?;
+    let after = parse_optional("after", visit.parameter("after"))?;
+    let List { entries, has_more, .. } = visit.call(&certificates::List { after }).await?;
     let mut table = Table::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
-    let change = |label, name, domain: &str| {
-        visit.action(label, name, &[("domain", domain)]).filter(|_| visit.caller.domain.is_none())
+    let change = |label, about, domain: &str| {
+        visit.action(label, about, &[("domain", domain)]).filter(|_| visit.caller.domain.is_none())
     };
     for CertificateEntry { domain, source, names, expires, order, error, .. } in &entries {
         let (text, tone) = match source.as_str() {
@@ -76,11 +80,11 @@ pub(super) async fn certificates(visit: &Visit) -> Answer<Page> {
         ];
         let actions = [
             if order.is_some() {
-                change("Order now", "certificate.renew", domain)
+                change("Order now", &certificates::Renew::ABOUT, domain)
             } else {
-                change("Upload", "certificate.add", domain)
+                change("Upload", &certificates::Add::ABOUT, domain)
             },
-            change("Delete", "certificate.remove", domain)
+            change("Delete", &certificates::Remove::ABOUT, domain)
                 .filter(|_| matches!(source.as_str(), "acme" | "added")),
         ];
         table.add(cells, actions);

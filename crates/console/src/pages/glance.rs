@@ -1,10 +1,9 @@
 //! The server at a glance: its active people, its last warnings, and its settings.
 
-use serde_json::json;
-use stentor_admin::operations::process::{SettingEntry, Warning};
-use stentor_admin::operations::user_count::Counted;
-use stentor_admin::operations::user_list::UserEntry;
-use stentor_admin::{Answer, Page as List};
+use stentor_admin::operations::process::{self, SettingEntry, Warning};
+use stentor_admin::operations::user_count::{self, Counted};
+use stentor_admin::operations::user_list;
+use stentor_admin::{Answer, Operation};
 
 use super::GLANCE;
 use crate::limits::{COUNTED_AT_ONCE_MAX, WARNINGS_SHOWN};
@@ -15,12 +14,15 @@ use crate::words::{capital, number};
 pub(super) async fn page(visit: &Visit) -> Answer<Page> {
     let (settings, warnings) = (settings(visit).await?, warnings(visit).await?);
     let mut page = Page::new(GLANCE, "At a glance");
-    let first: List<UserEntry> = visit.ask("user.list", json!({ "limit": COUNTED_AT_ONCE_MAX })).await?;
+    let input =
+        user_list::List { host: None, prefix: None, limit: Some(COUNTED_AT_ONCE_MAX as u16), after: None };
+    let first = visit.call(&input).await?;
     if first.has_more {
-        let count = visit.action("Count the active ones", "user.count", &[("_run", "yes")]);
+        let count = visit.action("Count the active ones", &user_count::Count::ABOUT, &[("_run", "yes")]);
         page.add(Buttons { title: "People", actions: count.into_iter().collect() });
     } else {
-        let Counted { accounts, day, week, month, .. } = visit.ask("user.count", json!({})).await?;
+        let Counted { accounts, day, week, month, .. } =
+            visit.call(&user_count::Count { host: None }).await?;
         let facts = [
             ("Accounts", accounts),
             ("Active in a day", day),
@@ -36,7 +38,7 @@ pub(super) async fn page(visit: &Visit) -> Answer<Page> {
 }
 
 async fn warnings(visit: &Visit) -> Answer<Table> {
-    let list: List<Warning> = visit.ask("warnings", json!({})).await?;
+    let list = visit.call(&process::Warnings {}).await?;
     let mut table =
         Table::new("Recent warnings", &["What", "Kind", "When"], "There was none since the start.");
     for Warning { time, is_error, message, details } in list.entries.iter().take(WARNINGS_SHOWN) {
@@ -44,15 +46,17 @@ async fn warnings(visit: &Visit) -> Answer<Table> {
             if *is_error { Cell::badge("Error", Tone::Bad) } else { Cell::badge("Warning", Tone::Warn) };
         table.add(vec![Cell::text(capital(message)).with_note(details), kind, Cell::time(time)], []);
     }
-    table
-        .pages
-        .extend(visit.action("Show all", "warnings", &[]).filter(|_| list.entries.len() > WARNINGS_SHOWN));
+    table.pages.extend(
+        visit
+            .action("Show all", &process::Warnings::ABOUT, &[])
+            .filter(|_| list.entries.len() > WARNINGS_SHOWN),
+    );
     Ok(table)
 }
 
 async fn settings(visit: &Visit) -> Answer<Table> {
     let all = !visit.parameter("all").is_empty();
-    let list: List<SettingEntry> = visit.ask("settings", json!({ "all": all })).await?;
+    let list = visit.call(&process::Settings { all }).await?;
     let mut table = Table::new("Settings in force", &["Setting", "Value"], "");
     for SettingEntry { name, value, is_waiting } in list.entries {
         let note = if is_waiting { "The file has another value, which waits for a restart." } else { "" };

@@ -1,21 +1,26 @@
 //! The list of groups, and one group with its members.
 
-use serde_json::json;
-use stentor_admin::operations::group_list::{GroupDetails, GroupEntry};
-use stentor_admin::{Answer, Page as List};
+use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry};
+use stentor_admin::operations::{groups, invitations};
+use stentor_admin::{Answer, Operation, Page as List};
 
 use super::{ACCOUNTS, GROUPS, ROOMS};
 use crate::limits::PAGE_ROWS;
 use crate::view::{Cell, Facts, Link, Notice, Page, Search, Table, Tone, address};
-use crate::visit::Visit;
+use crate::visit::{Visit, parse_optional, parse_required};
 use crate::words::{capital, number};
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let (prefix, domains) = (visit.parameter("q"), visit.domains().await);
     let host = visit.chosen(&domains);
-    let input =
-        json!({ "prefix": prefix, "host": host, "after": visit.parameter("after"), "limit": PAGE_ROWS });
-    let List { entries, has_more, .. }: List<GroupEntry> = visit.ask("group.list", input).await?;
+    visit.caller.expect_role(&group_list::List::ABOUT)?;
+    let input = group_list::List {
+        after: parse_optional("after", visit.parameter("after"))?,
+        host: parse_optional("host", host)?,
+        prefix: parse_optional("prefix", prefix)?,
+        limit: Some(PAGE_ROWS as u16),
+    };
+    let List { entries, has_more, .. } = visit.call(&input).await?;
     let empty = match prefix {
         "" => "There are no groups here.".to_owned(),
         _ => format!("No id begins with “{prefix}”."),
@@ -31,7 +36,9 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.group.as_str()));
     let mut page = Page::new(GROUPS, "Groups");
     page.intro = "The members of a group are on each other's contact lists.".to_owned();
-    page.set_actions([visit.action("Create a group", "group.create", &[("_domain", host)]).map(Link::main)]);
+    page.set_actions([visit
+        .action("Create a group", &groups::Create::ABOUT, &[("_domain", host)])
+        .map(Link::main)]);
     page.add(Search {
         text: prefix.to_owned(),
         domain: host.to_owned(),
@@ -50,23 +57,25 @@ fn room(entry: &GroupEntry) -> Cell {
 }
 
 pub(super) async fn one(visit: &Visit, group: &str) -> Answer<Page> {
-    let GroupDetails { entry, members, pending } = visit.ask("group.show", json!({ "group": group })).await?;
+    visit.caller.expect_role(&group_list::Show::ABOUT)?;
+    let input = group_list::Show { group: parse_required("group", group)? };
+    let GroupDetails { entry, members, pending } = visit.call(&input).await?;
     let group = entry.group.as_str();
     let host = group.rsplit('@').next().unwrap_or_default();
     let list = address(GROUPS, &[("domain", host)]);
-    let action = |label, name, values: &[(&str, &str)]| {
-        visit.action(label, name, &[&[("group", group)], values].concat()).filter(|_| !entry.is_directory)
+    let action = |label, about, values: &[(&str, &str)]| {
+        visit.action(label, about, &[&[("group", group)], values].concat()).filter(|_| !entry.is_directory)
     };
     let mut page = Page::new(GROUPS, &entry.name);
     page.back = Some(Link::new("Groups", &list));
     page.intro = group.to_owned();
     page.set_actions([
-        action("Add members", "group.add", &[]).map(Link::main),
+        action("Add members", &groups::Add::ABOUT, &[]).map(Link::main),
         visit
-            .action("Invite", "invite", &[("host", host), ("groups", group)])
+            .action("Invite", &invitations::Invite::ABOUT, &[("host", host), ("groups", group)])
             .filter(|_| !entry.is_directory),
-        action("Change", "group.change", &[("name", &entry.name)]),
-        action("Delete", "group.delete", &[("_next", &list)]),
+        action("Change", &groups::Change::ABOUT, &[("name", &entry.name)]),
+        action("Delete", &groups::Delete::ABOUT, &[("_next", &list)]),
     ]);
     if !entry.has_contacts {
         page.add(Notice::new(
@@ -94,7 +103,7 @@ pub(super) async fn one(visit: &Visit, group: &str) -> Answer<Page> {
             account =
                 account.with_note(format!("The contact list is full, and lacks {} members.", member.missing));
         }
-        let remove = action("Remove", "group.remove", &[("members", &member.jid)]);
+        let remove = action("Remove", &groups::Remove::ABOUT, &[("members", &member.jid)]);
         table.add(vec![account, Cell::text(member.name.clone().unwrap_or_default())], [remove]);
     }
     let has_more = first + shown.len() < members.len();

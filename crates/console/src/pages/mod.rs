@@ -14,7 +14,7 @@ mod scripts;
 mod servers;
 mod usage;
 
-use stentor_admin::{Answer, ControlError};
+use stentor_admin::{About, Answer, ControlError, Operation, operations as ops};
 
 use crate::view::Page;
 use crate::visit::Visit;
@@ -46,7 +46,7 @@ pub(crate) struct MenuEntry {
     /// The path of its picture, in a square of 20.
     pub icon: &'static str,
     /// The operation that its page calls.
-    operation: &'static str,
+    operation: &'static About,
     /// True if the page is about the whole server, and not for a person who is limited to a domain.
     is_global: bool,
     /// True if a new part of the menu begins with it.
@@ -56,7 +56,7 @@ pub(crate) struct MenuEntry {
 const fn entry(
     path: &'static str,
     label: &'static str,
-    operation: &'static str,
+    operation: &'static About,
     icon: &'static str,
 ) -> MenuEntry {
     MenuEntry { path, label, icon, operation, is_global: false, is_first: false }
@@ -77,56 +77,76 @@ impl MenuEntry {
 }
 
 pub(crate) static MENU: &[MenuEntry] = &[
-    entry(HOME, "Overview", "overview", "M2 10.5h3.5L8 4l4 12 2.5-5.5H18").global(),
+    entry(HOME, "Overview", &ops::overview::Show::ABOUT, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18").global(),
     entry(
         GLANCE,
         "At a glance",
-        "settings",
+        &ops::process::Settings::ABOUT,
         "M2 10c4-7 12-7 16 0-4 7-12 7-16 0M10 8a2 2 0 1 0 0 4 2 2 0 0 0 0-4",
     )
     .global(),
-    entry(ACCOUNTS, "Accounts", "user.list", "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5")
-        .first(),
+    entry(
+        ACCOUNTS,
+        "Accounts",
+        &ops::user_list::List::ABOUT,
+        "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5",
+    )
+    .first(),
     entry(
         GROUPS,
         "Groups",
-        "group.list",
+        &ops::group_list::List::ABOUT,
         "M7.5 4a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5M2 16c0-2.5 2.3-4 5.5-4s5.5 1.5 5.5 4M13 4.2a2.5 2.5 0 0 1 0 4.6M15 12.4c1.8.6 3 1.8 3 3.6",
     ),
-    entry(ROOMS, "Rooms", "room.list", "M3 4h14v10H9l-4 3v-3H3z"),
-    entry(INVITATIONS, "Invitations", "invitation.list", "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5"),
-    entry(REPORTS, "Reports", "report.list", "M5 18V3h11l-2.5 4 2.5 4H5"),
-    entry(SESSIONS, "Sessions", "session.list", "M6 2.5h8v15H6zM9.5 15h1"),
-    entry(SPACE, "Space", "space.files", "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5"),
+    entry(ROOMS, "Rooms", &ops::rooms::List::ABOUT, "M3 4h14v10H9l-4 3v-3H3z"),
+    entry(INVITATIONS, "Invitations", &ops::invitation_list::List::ABOUT, "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5"),
+    entry(REPORTS, "Reports", &ops::reports::List::ABOUT, "M5 18V3h11l-2.5 4 2.5 4H5"),
+    entry(SESSIONS, "Sessions", &ops::sessions::List::ABOUT, "M6 2.5h8v15H6zM9.5 15h1"),
+    entry(SPACE, "Space", &ops::space::Files::ABOUT, "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5"),
     entry(
         DOMAINS,
         "Domains",
-        "domain.list",
+        &ops::domains::List::ABOUT,
         "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M3 10h14M10 3c-4 4-4 10 0 14 4-4 4-10 0-14",
     )
     .first(),
-    entry(CERTIFICATES, "Certificates", "certificate.list", "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3"),
-    entry(LDAP, "LDAP", "ldap.status", "M8 3h4v4H8zM3 13h4v4H3zM13 13h4v4h-4zM10 7v3M5 13v-3h10v3"),
-    entry(SERVERS, "Other servers", "s2s.list", "M3 6.5h13l-3-3M17 13.5H4l3 3").global(),
-    entry(COMPONENTS, "Components", "component.list", "M7 2.5V6M13 2.5V6M5 6h10v4a5 5 0 0 1-10 0zM10 15v3")
-        .global(),
-    entry(WEBHOOKS, "Webhooks", "webhook.list", "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z").global(),
+    entry(
+        CERTIFICATES,
+        "Certificates",
+        &ops::certificates::List::ABOUT,
+        "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3",
+    ),
+    entry(
+        LDAP,
+        "LDAP",
+        &ops::ldap::Status::ABOUT,
+        "M8 3h4v4H8zM3 13h4v4H3zM13 13h4v4h-4zM10 7v3M5 13v-3h10v3",
+    ),
+    entry(SERVERS, "Other servers", &ops::s2s::List::ABOUT, "M3 6.5h13l-3-3M17 13.5H4l3 3").global(),
+    entry(
+        COMPONENTS,
+        "Components",
+        &ops::components::List::ABOUT,
+        "M7 2.5V6M13 2.5V6M5 6h10v4a5 5 0 0 1-10 0zM10 15v3",
+    )
+    .global(),
+    entry(WEBHOOKS, "Webhooks", &ops::webhooks::List::ABOUT, "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z").global(),
     entry(
         "/console/do/node.list",
         "Nodes",
-        "node.list",
+        &ops::nodes::List::ABOUT,
         "M4 15.5v0M4 9.5a6 6 0 0 1 6 6M4 4a11.5 11.5 0 0 1 11.5 11.5",
     ),
-    entry(SCRIPTS, "Scripts", "script.list", "M7 6l-4 4 4 4M13 6l4 4-4 4").global(),
+    entry(SCRIPTS, "Scripts", &ops::scripts::List::ABOUT, "M7 6l-4 4 4 4M13 6l4 4-4 4").global(),
     entry(
         TOKENS,
         "Tokens",
-        "token.list",
+        &ops::tokens::List::ABOUT,
         "M6.5 10a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7M9 11l8-8M14 6l2.5 2.5",
     )
     .first(),
-    entry(AUDIT, "Audit log", "audit", "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2"),
-    entry(OPERATIONS_PATH, "All operations", "status", "M4 5l5 5-5 5M11 15h5"),
+    entry(AUDIT, "Audit log", &ops::audit::List::ABOUT, "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2"),
+    entry(OPERATIONS_PATH, "All operations", &ops::server::Status::ABOUT, "M4 5l5 5-5 5M11 15h5"),
 ];
 
 /// The menu's entry to which an address belongs.

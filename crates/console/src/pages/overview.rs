@@ -1,10 +1,10 @@
 //! The first page: the members, their last minutes, and what needs attention. Its script asks for it every second.
 
 use askama::Template;
-use serde_json::json;
-use stentor_admin::Answer;
 use stentor_admin::monitor::Subject;
-use stentor_admin::operations::overview::{MemberOverview, MemberState, Moment, Overview};
+use stentor_admin::operations::overview::{self, MemberOverview, MemberState, Moment, Overview};
+use stentor_admin::operations::{announce, invitations, trace};
+use stentor_admin::{Answer, Operation};
 
 use super::{CERTIFICATES, GLANCE, HOME, LDAP, MENU, REPORTS, SERVERS, SPACE, WEBHOOKS};
 use crate::chart::{Curve, bands, curve};
@@ -53,7 +53,7 @@ struct Chart {
 }
 
 pub(super) async fn page(visit: &Visit) -> Answer<Page> {
-    let overview: Overview = visit.ask("overview", json!({})).await?;
+    let overview = visit.call(&overview::Show {}).await?;
     let Overview { answered_by, members, history, step_seconds, .. } = &overview;
     let steps = history.len().saturating_sub(1).max(STEPS_MIN);
     let seconds = steps as u64 * step_seconds;
@@ -72,9 +72,9 @@ pub(super) async fn page(visit: &Visit) -> Answer<Page> {
     let mut page = Page::new(HOME, if answered_by.is_some() { "Cluster" } else { "Server" });
     page.intro = answered_by.as_ref().map_or("Live".to_owned(), |name| format!("Live, as {name} sees it"));
     page.set_actions([
-        visit.action("Trace messages", "trace", &[]),
-        visit.action("Announce", "announce", &[]),
-        visit.action("Invite somebody", "invite", &[]).map(Link::main),
+        visit.action("Trace messages", &trace::Trace::ABOUT, &[]),
+        visit.action("Announce", &announce::Announce::ABOUT, &[]),
+        visit.action("Invite somebody", &invitations::Invite::ABOUT, &[]).map(Link::main),
     ]);
     page.add(Live {
         is_cluster: answered_by.is_some(),

@@ -1,14 +1,16 @@
 //! The list of rooms, and one room with its people and settings.
 
 use serde_json::json;
-use stentor_admin::operations::rooms::{RoomDetails, RoomEntry};
-use stentor_admin::{Answer, Entry, FieldKind, Page as List};
+use stentor_admin::operations::rooms::{self, RoomEntry};
+use stentor_admin::operations::{history, room_defaults};
+use stentor_admin::{Answer, Entry, FieldKind, Operation, Page as List};
 
 use super::ROOMS;
 use crate::answers::{at, plain};
+use crate::export::export_url;
 use crate::limits::PAGE_ROWS;
 use crate::view::{Cell, Link, Page, Search, Table, Tone, address};
-use crate::visit::Visit;
+use crate::visit::{Visit, parse_optional, parse_required};
 use crate::words::capital;
 
 /// An address that leads to its room's page.
@@ -19,9 +21,14 @@ pub(crate) fn link(room: &str) -> Cell {
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let (prefix, domains) = (visit.parameter("q"), visit.domains().await);
     let host = visit.chosen(&domains);
-    let input =
-        json!({ "prefix": prefix, "host": host, "after": visit.parameter("after"), "limit": PAGE_ROWS });
-    let List { entries, has_more, .. }: List<RoomEntry> = visit.ask("room.list", input).await?;
+    visit.caller.expect_role(&rooms::List::ABOUT)?;
+    let input = rooms::List {
+        after: parse_optional("after", visit.parameter("after"))?,
+        host: parse_optional("host", host)?,
+        prefix: parse_optional("prefix", prefix)?,
+        limit: Some(PAGE_ROWS as u16),
+    };
+    let List { entries, has_more, .. } = visit.call(&input).await?;
     let empty = match prefix {
         "" => "There are no rooms here.".to_owned(),
         _ => format!("No address begins with “{prefix}”."),
@@ -31,18 +38,18 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         table.add(vec![link(jid), Cell::text(name)], []);
     }
     let mut next = entries.last().filter(|_| has_more).map(|last| last.jid.as_str());
-    if next.is_some() {
+    if let Some(last) = next {
         // The directory only knows that more rooms may follow.
-        let input = json!({ "prefix": prefix, "host": host, "after": next, "limit": 1 });
-        let rest: List<RoomEntry> = visit.ask("room.list", input).await?;
+        let input = rooms::List { after: parse_optional("after", last)?, limit: Some(1), ..input };
+        let rest = visit.call(&input).await?;
         next = next.filter(|_| !rest.entries.is_empty());
     }
     table.pages = visit.pages(next);
     let mut page = Page::new(ROOMS, "Rooms");
     page.set_actions([
-        Some(Link::new("Export CSV", address("/console/export/room.list", &[("host", host)]))),
-        visit.action("Settings of new rooms", "room.set-defaults", &[("host", host)]),
-        visit.action("Create a room", "room.create", &[("_domain", host)]).map(Link::main),
+        Some(Link::new("Export CSV", export_url(&rooms::List::ABOUT, &[("host", host)]))),
+        visit.action("Settings of new rooms", &room_defaults::Set::ABOUT, &[("host", host)]),
+        visit.action("Create a room", &rooms::Create::ABOUT, &[("_domain", host)]).map(Link::main),
     ]);
     page.add(Search {
         text: prefix.to_owned(),
@@ -55,12 +62,14 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
 }
 
 pub(super) async fn one(visit: &Visit, room: &str) -> Answer<Page> {
-    let details: RoomDetails = visit.ask("room.show", json!({ "room": room })).await?;
+    visit.caller.expect_role(&rooms::Show::ABOUT)?;
+    let input = rooms::Show { room: parse_required("room", room)? };
+    let details = visit.call(&input).await?;
     let room = details.jid.as_str();
     let affiliate = |label, person: &str, affiliation: &str| {
         visit.action(
             label,
-            "room.affiliate",
+            &rooms::Affiliate::ABOUT,
             &[("room", room), ("person", person), ("affiliation", affiliation)],
         )
     };
@@ -75,10 +84,10 @@ pub(super) async fn one(visit: &Visit, room: &str) -> Answer<Page> {
         Tone::Plain,
     ));
     page.set_actions([
-        visit.action("Change the settings", "room.config", &[("room", room)]).map(Link::main),
-        visit.action("History", "room.history", &[("room", room)]),
+        visit.action("Change the settings", &rooms::Config::ABOUT, &[("room", room)]).map(Link::main),
+        visit.action("History", &history::History::ABOUT, &[("room", room)]),
         affiliate("Add a person", "", "member"),
-        visit.action("Delete", "room.destroy", &[("room", room), ("_next", ROOMS)]),
+        visit.action("Delete", &rooms::Destroy::ABOUT, &[("room", room), ("_next", ROOMS)]),
     ]);
     let mut occupants = Table::new("Occupants", &["Nickname", "Address"], "Nobody is in the room.");
     for jid in &details.occupants {
@@ -93,7 +102,7 @@ pub(super) async fn one(visit: &Visit, room: &str) -> Answer<Page> {
         people.add(vec![Cell::text(&person.jid), Cell::badge(capital(&person.affiliation), tone)], [change]);
     }
     let mut settings = Table::new("Settings", &["Setting", "Value"], "");
-    for field in Entry::named("room.config")?
+    for field in Entry::named(rooms::Config::ABOUT.name)?
         .fields()
         .iter()
         .filter(|it| it.is_setting && it.kind != FieldKind::Secret)

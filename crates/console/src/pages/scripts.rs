@@ -1,8 +1,7 @@
 //! The scripts, and what they have done.
 
-use serde_json::json;
 use stentor_admin::Answer;
-use stentor_admin::operations::scripts::ScriptList;
+use stentor_admin::operations::scripts::{self, ScriptList};
 
 use super::SCRIPTS;
 use crate::view::{Cell, Page, Table, Tone};
@@ -10,7 +9,7 @@ use crate::visit::Visit;
 use crate::words::number;
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let ScriptList { scripts } = visit.ask("script.list", json!({})).await?;
+    let ScriptList { scripts } = visit.call(&scripts::List {}).await?;
     let mut page = Page::new(SCRIPTS, "Scripts");
     let columns = ["Script", "Calls", "Refusals", "Failures"];
     let mut table = Table::new("Since the start", &columns, "The settings have no script.");

@@ -1,14 +1,13 @@
 //! The connections with other servers, and the state of one.
 
-use serde_json::json;
-use stentor_admin::Answer;
-use stentor_admin::operations::overview::Overview;
-use stentor_admin::operations::s2s::{PeerDetails, PeerEntry};
-use stentor_admin::operations::s2s_blocks::Blocks;
+use stentor_admin::operations::overview;
+use stentor_admin::operations::s2s::{self, PeerEntry};
+use stentor_admin::operations::s2s_blocks::{self, Blocks};
+use stentor_admin::{Answer, Operation};
 
 use super::SERVERS;
 use crate::view::{Cell, Link, Notice, Page, Table, Tone, address};
-use crate::visit::Visit;
+use crate::visit::{Visit, parse_required};
 use crate::words::{capital, duration, number, sentence};
 
 fn link(domain: &str) -> Cell {
@@ -17,22 +16,22 @@ fn link(domain: &str) -> Cell {
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let mut page = Page::new(SERVERS, "Other servers");
-    let open: Vec<PeerEntry> = match visit.ask("s2s.list", json!({})).await {
+    let open = match visit.call(&s2s::List {}).await {
         Err(error) if error.is_lasting => {
             page.add(Notice::new(Tone::Plain, sentence(&error.message)));
             return Ok(page);
         }
         open => open?,
     };
-    let overview: Overview = visit.ask("overview", json!({})).await?;
+    let overview = visit.call(&overview::Show {}).await?;
     page.set_actions([
-        visit.action("Check a server", "s2s.check", &[]).map(Link::main),
-        visit.action("Block a server", "s2s.block", &[]),
+        visit.action("Check a server", &s2s::Check::ABOUT, &[]).map(Link::main),
+        visit.action("Block a server", &s2s_blocks::Block::ABOUT, &[]),
     ]);
     let mut unreachable =
         Table::new("Unreachable", &["Server", "Reason"], "No attempt has failed in the last hour.");
     for server in &overview.unreachable {
-        let retry = visit.action("Try now", "s2s.connect", &[("domain", &server.domain)]);
+        let retry = visit.action("Try now", &s2s::Connect::ABOUT, &[("domain", &server.domain)]);
         unreachable.add(vec![link(&server.domain), Cell::text(sentence(&server.reason))], [retry]);
     }
     page.add(unreachable);
@@ -40,7 +39,7 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         overview.answered_by.map_or("Connections".to_owned(), |name| format!("Connections of {name}"));
     page.add(connections(&title, &open));
     // Before format level 3 there are none.
-    if let Ok(blocks) = visit.ask("s2s.blocked", json!({})).await {
+    if let Ok(blocks) = visit.call(&s2s_blocks::Blocked { address: None }).await {
         add_blocks(&mut page, visit, &blocks);
     }
     Ok(page)
@@ -51,7 +50,7 @@ fn add_blocks(page: &mut Page, visit: &Visit, blocks: &Blocks) {
     for domain in &blocks.servers {
         servers.add(
             vec![Cell::text(domain), Cell::text("an administrator")],
-            [visit.action("Unblock", "s2s.unblock", &[("domain", domain)])],
+            [visit.action("Unblock", &s2s_blocks::Unblock::ABOUT, &[("domain", domain)])],
         );
     }
     blocks
@@ -70,15 +69,17 @@ fn add_blocks(page: &mut Page, visit: &Visit, blocks: &Blocks) {
 }
 
 pub(super) async fn one(visit: &Visit, domain: &str) -> Answer<Page> {
-    let details: PeerDetails = visit.ask("s2s.show", json!({ "domain": domain })).await?;
-    let action = |label, name| visit.action(label, name, &[("domain", domain)]);
+    visit.caller.expect_role(&s2s::Show::ABOUT)?;
+    let input = s2s::Show { domain: parse_required("domain", domain)? };
+    let details = visit.call(&input).await?;
+    let action = |label, about| visit.action(label, about, &[("domain", domain)]);
     let mut page = Page::new(SERVERS, domain);
     page.back = Some(Link::new("Other servers", SERVERS));
     page.set_actions([
-        action("Check", "s2s.check"),
-        action("Connect now", "s2s.connect"),
-        action("Close", "s2s.close"),
-        action("Block", "s2s.block"),
+        action("Check", &s2s::Check::ABOUT),
+        action("Connect now", &s2s::Connect::ABOUT),
+        action("Close", &s2s::Close::ABOUT),
+        action("Block", &s2s_blocks::Block::ABOUT),
     ]);
     let mut links = Table::new(
         "Sending",
