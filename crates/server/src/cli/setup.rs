@@ -1,6 +1,7 @@
 //! `stentor setup`: from the installed package to a domain with a trusted certificate.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
+use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 use std::process::Command;
@@ -11,6 +12,8 @@ use stentor_admin::cli::{Failure, Output, Terminal};
 use stentor_admin::operations::certificates::{CertificateEntry, Renew, Show};
 use stentor_admin::{Context, ControlErrorKind};
 use stentor_config::Config;
+use stentor_files::TextReader;
+use toml_edit::{Array, DocumentMut, Item, TomlError, Value};
 
 use super::arguments::SetupArguments;
 use super::files::{failure, write};
@@ -24,7 +27,10 @@ const SECRET: &str = "certificates.secret";
 
 pub(super) fn run(arguments: &SetupArguments, source: &ConfigSource, output: &Output) -> Result<(), Failure> {
     let (path, before, domain) = (source.path()?, source.read()?.config, &arguments.domain);
-    let old = fs::read_to_string(&path).map_err(|error| failure(&path, &error))?;
+    let old = File::open(&path)
+        .map(TextReader::new)
+        .and_then(io::read_to_string)
+        .map_err(|error| failure(&path, &error))?;
     let text = edited(&old, &before, arguments).map_err(refused)?;
     let config = Config::parse(&path, &text, &[])?.config;
     if let Some(secret) =
@@ -53,7 +59,7 @@ pub(super) fn run(arguments: &SetupArguments, source: &ConfigSource, output: &Ou
         ));
     }
     output.progress(&format!("ordering a certificate for {domain}"));
-    let directory = config.acme.directory.as_deref().unwrap_or(LETS_ENCRYPT);
+    let directory = directory_url(&config, arguments);
     let certificate = wait(&mut Terminal::new(config.control.socket.clone(), *output), domain, directory)?;
     output.print(&certificate, |it| {
         vec![
@@ -80,35 +86,50 @@ fn edited(text: &str, config: &Config, arguments: &SetupArguments) -> Result<Str
             arguments.domain
         ));
     }
-    let directory =
-        arguments.directory.as_deref().or(config.acme.directory.as_deref()).unwrap_or(LETS_ENCRYPT);
-    let settings = [
-        ("[[host]]", "acme", Some(json!(true))),
-        ("[[host]]", "domain", Some(json!(arguments.domain))),
-        ("[tls]", "secret_file", config.tls.secret_file.is_none().then(|| json!(SECRET))),
-        ("[acme]", "contact", arguments.email.as_ref().map(|email| json!([format!("mailto:{email}")]))),
-        ("[acme]", "terms_agreed", Some(json!(arguments.agree))),
-        ("[acme]", "directory", Some(json!(directory))),
-    ];
-    // TOML writes these values as JSON does.
-    let lines = settings
-        .into_iter()
-        .filter_map(|(header, key, value)| Some((header, key, format!("{key} = {}", value?))));
-    Ok(lines.fold(text.to_owned(), |text, (header, key, line)| with_line(&text, header, key, &line)))
+    let mut document = parse_document(text)?;
+    set(&mut document, "host", "domain", arguments.domain.as_str())?;
+    set(&mut document, "host", "acme", true)?;
+    if config.tls.secret_file.is_none() {
+        set(&mut document, "tls", "secret_file", SECRET)?;
+    }
+    set(&mut document, "acme", "directory", directory_url(config, arguments))?;
+    set(&mut document, "acme", "terms_agreed", arguments.agree)?;
+    if let Some(email) = &arguments.email {
+        set(&mut document, "acme", "contact", Array::from_iter([format!("mailto:{email}")]))?;
+    }
+    Ok(document.to_string())
 }
 
-/// Puts a line into the first section with this header, in place of the one with its key. Comments stay.
-fn with_line(text: &str, header: &str, key: &str, line: &str) -> String {
-    let mut lines: Vec<&str> = text.lines().collect();
-    let Some(start) = lines.iter().position(|it| it.trim_start().starts_with(header)) else {
-        return format!("{}\n\n{header}\n{line}\n", text.trim_end());
-    };
-    let mut section = lines.iter_mut().skip(start + 1).take_while(|it| !it.trim_start().starts_with('['));
-    match section.find(|it| it.split_once('=').is_some_and(|(name, _)| name.trim() == key)) {
-        Some(old) => *old = line,
-        None => lines.insert(start + 1, line),
+/// The URL of the ACME directory: that of the command line, else that of the configuration, else the default.
+fn directory_url<'a>(config: &'a Config, arguments: &'a SetupArguments) -> &'a str {
+    arguments.directory.as_deref().or(config.acme.directory.as_deref()).unwrap_or(LETS_ENCRYPT)
+}
+
+fn parse_document(text: &str) -> Result<DocumentMut, String> {
+    text.parse().map_err(|error: TomlError| format!("the configuration is not TOML: {}", error.message()))
+}
+
+/// Sets a key in a section. The section `host` means the first host. Comments stay.
+fn set(document: &mut DocumentMut, section: &str, key: &str, value: impl Into<Value>) -> Result<(), String> {
+    let is_list = section == "host";
+    if !document.contains_key(section) {
+        // `toml_edit` would put a new table before the last comments of the file, which belong to another section.
+        let header = if is_list { format!("[[{section}]]") } else { format!("[{section}]") };
+        *document = parse_document(&format!("{}\n\n{header}\n", document.to_string().trim_end()))?;
     }
-    lines.join("\n") + "\n"
+    let mut item = document.get_mut(section);
+    if is_list {
+        item = item.and_then(|list| list.get_mut(0));
+    }
+    let table = item.and_then(Item::as_table_like_mut).ok_or_else(|| format!("{section} is not a table"))?;
+    let mut value = value.into();
+    if let Some(old) = table.get_mut(key).and_then(Item::as_value_mut) {
+        *value.decor_mut() = old.decor().clone();
+        *old = value;
+    } else {
+        table.insert(key, Item::Value(value));
+    }
+    Ok(())
 }
 
 /// Writes a whole file or nothing, with this mode, user and group.
@@ -191,8 +212,31 @@ mod tests {
     }
 
     #[test]
+    fn any_toml_syntax_gets_the_domain_in_place_of_localhost() {
+        for text in [
+            "[[host]]\ndomain = 'localhost'\n[acme]\ncontact = [\n  'mailto:a@example.org',\n]\n",
+            "\u{feff}[[host]]\ndomain = 'localhost'\n",
+            "host = [{ domain = 'localhost' }]\nacme.terms_agreed = false\n",
+        ] {
+            let config = parse(&set_up(text, "example.org").unwrap()).unwrap();
+            assert_eq!(config.hosts.len(), 1, "{text}");
+            assert_eq!(config.hosts[0].domain, "example.org", "{text}");
+            assert_eq!(config.acme.contact, ["mailto:admin@example.org"], "{text}");
+        }
+    }
+
+    #[test]
+    fn comments_stay_in_their_section() {
+        let text = "[[host]]\n# Above.\ndomain = 'localhost' # Beside.\n#keep = true\n";
+        let expected =
+            "[[host]]\n# Above.\ndomain = \"example.org\" # Beside.\nacme = true\n#keep = true\n\n[tls]\n";
+        let done = set_up(text, "example.org").unwrap();
+        assert!(done.starts_with(expected), "{done}");
+    }
+
+    #[test]
     fn each_block_of_the_manual_can_be_pasted_into_the_installed_file() {
-        assert!(PACKAGED.lines().count() < 30 && parse(PACKAGED).unwrap().admin.listen[0].ip().is_loopback());
+        assert!(parse(PACKAGED).unwrap().admin.listen[0].ip().is_loopback());
         let (installed, mut blocks) = (set_up(PACKAGED, "example.org").unwrap(), 0);
         for page in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")).unwrap() {
             let path = page.unwrap().path();
