@@ -52,6 +52,7 @@ mod tests;
 mod tls;
 mod tree;
 mod upload;
+mod urls;
 mod web;
 mod webhook;
 
@@ -95,6 +96,7 @@ pub use stream_management::StreamManagementConfig;
 pub use tls::{TlsConfig, TlsVersion};
 pub use tree::ENVIRONMENT_PREFIX;
 pub use upload::UploadConfig;
+pub use urls::parse_verbatim_url;
 pub use web::WebConfig;
 pub use webhook::{WebhookConfig, WebhookUrl, read_webhook_secrets};
 

@@ -8,9 +8,10 @@ use super::Config;
 use super::access_key::{key_in_environment, key_in_file};
 use super::certificate::{Check, Content};
 use super::mistake::{Mistake, Place, Severity};
-use super::rule::{File, Optional, host_and_port};
+use super::rule::{File, Optional};
 use super::setting::{At, Component, Reader, Rule, Setting, restart};
 use super::tree::{Node, Table};
+use super::urls::is_http_origin;
 use crate::limits::PEM_BYTES_MAX;
 
 /// The bucket.
@@ -167,14 +168,9 @@ impl Rule<String> for Endpoint {
 
 fn endpoint(text: &str) -> Option<String> {
     let text = text.trim_end_matches('/');
-    let place = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"))?;
-    let (host, _) = host_and_port(place)?;
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-.".contains(&byte);
-    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => !host.is_empty() && host.len() <= 253 && host.bytes().all(is_plain),
-    };
-    is_host.then(|| text.to_owned())
+    let is_name = |name: &str| name.len() <= 253 && name.bytes().all(is_plain);
+    is_http_origin(text, is_name).then(|| text.to_owned())
 }
 
 #[cfg(test)]

@@ -13,9 +13,10 @@ use super::host::change;
 use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
 use super::mistake::{Mistake, Severity};
 use super::named::{Name, Named};
-use super::rule::{DomainName, File, Flag, Integer, OneOf, Optional, Several, host_and_port};
+use super::rule::{DomainName, File, Flag, Integer, OneOf, Optional, Several};
 use super::setting::{At, Component, Diff, Reader, Reload, Rule, Setting, live};
 use super::tree::{Node, Table};
+use super::urls::is_http_origin;
 
 const SECRETS: &str = "a file with a secret in each line: whsec_ and 24 to 64 random bytes in base64";
 
@@ -124,21 +125,18 @@ impl WebhookUrl {
     fn parse(text: &str) -> Result<Self, &'static str> {
         let url = Self(text.to_owned());
         let origin = url.origin();
-        let host = origin.strip_prefix("https://").or_else(|| origin.strip_prefix("http://"));
-        let host = host.ok_or("does not begin with https:// or http://")?;
+        if !origin.starts_with("https://") && !origin.starts_with("http://") {
+            return Err("does not begin with https:// or http://");
+        }
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte);
         let is_name = |name: &str| name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
-        let is_host = |host: &str| match host.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
-            Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-            None => !host.is_empty() && is_name(host),
-        };
-        if host.contains('@') {
+        if origin.contains('@') {
             Err("has a user name or a password")
         } else if text.len() > 2_000 {
             Err("is too long")
         } else if !text.bytes().all(is_allowed) {
             Err("has a character that must be percent-encoded")
-        } else if !host_and_port(host).is_some_and(|(host, _)| is_host(host)) {
+        } else if !is_http_origin(origin, is_name) {
             Err("has no valid host and port")
         } else {
             Ok(url)

@@ -1,8 +1,9 @@
 //! The address of a directory server.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
-use std::num::NonZeroU16;
+use std::net::IpAddr;
+
+use url::{Host, Position, Url};
 
 /// `ldap://HOST:PORT` or `ldaps://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,22 +18,28 @@ pub struct ServerUrl {
 impl ServerUrl {
     /// `None` if the text has anything but a scheme, a host and a port.
     pub fn parse(text: &str) -> Option<Self> {
-        let (scheme, rest) = text.split_once("://")?;
-        let (has_tls, usual_port) = match scheme {
-            "ldap" => (false, 389),
-            "ldaps" => (true, 636),
-            _ => return None,
-        };
-        let rest = rest.strip_suffix('/').unwrap_or(rest);
-        let (host, port) = match rest.rsplit_once(':') {
-            Some((host, port)) if !port.ends_with(']') => (host, port.parse::<NonZeroU16>().ok()?.get()),
-            _ => (rest, usual_port),
-        };
+        let text = text.strip_suffix('/').unwrap_or(text);
+        // The port may have a plus sign.
+        let text = text.replacen(":+", ":", 1);
+        // The parser would silently drop an empty user name, an empty port and white space.
+        if text.contains('@') || text.ends_with(':') || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return None;
+        }
+        let has_tls = text.starts_with("ldaps://");
+        if !has_tls && !text.starts_with("ldap://") {
+            return None;
+        }
+        let url = Url::parse(&text).ok()?;
+        let usual_port = if has_tls { 636 } else { 389 };
+        let port = url.port().unwrap_or(usual_port);
+        if port == 0 || !url[Position::AfterPort..].is_empty() {
+            return None;
+        }
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        let host = match host.strip_prefix('[') {
-            Some(address) => address.strip_suffix(']')?.parse::<Ipv6Addr>().ok()?.to_string(),
-            None if (1..=253).contains(&host.len()) && host.bytes().all(is_name) => host.to_ascii_lowercase(),
-            None => return None,
+        let host = match url.host()? {
+            Host::Ipv6(address) => address.to_string(),
+            Host::Domain(name) if name.len() <= 253 && name.bytes().all(is_name) => name.to_ascii_lowercase(),
+            _ => return None,
         };
         Some(Self { has_tls, host, port })
     }

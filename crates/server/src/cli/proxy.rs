@@ -7,7 +7,8 @@ use std::path::Path;
 use clap::ValueEnum;
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{Failure, Output};
-use stentor_config::{Config, HostConfig, Loaded};
+use stentor_config::{Config, HostConfig, Loaded, parse_verbatim_url};
+use url::Url;
 
 /// A program that stands before the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,6 +45,9 @@ fn address(config: &Config) -> Result<SocketAddr, String> {
                     server:\nlisten = [\"127.0.0.1:5443\"]\nproxies = [\"127.0.0.1\"]\npublic_url = \"https://HOST\""
             .to_owned());
     };
+    if web.public_url.is_some() && public_url(config).is_none() {
+        return Err("web.public_url has no valid host and port".to_owned());
+    }
     let ip = match listen.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::from([127, 0, 0, 1]),
         ip => ip,
@@ -54,22 +58,24 @@ fn address(config: &Config) -> Result<SocketAddr, String> {
 /// The addresses to which clients connect: name and port of `public_url`, or of the host. Only the first host has a
 /// `public_url`, since there is one for all.
 fn places(config: &Config) -> Vec<(String, u16, &HostConfig)> {
-    let place = |host: &'_ HostConfig| {
-        let url = config.web.public_url.clone().unwrap_or_else(|| format!("https://{}", host.domain));
-        let authority = url.trim_start_matches("https://").split('/').next().unwrap_or_default().to_owned();
-        match authority.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?))) {
-            Some((name, port)) => (name.to_owned(), port),
-            None => (authority, 443),
-        }
+    let Some(url) = public_url(config) else {
+        return config.hosts.iter().map(|host| (host.domain.clone(), 443, host)).collect();
     };
-    let hosts = config.hosts.iter().take(if config.web.public_url.is_some() { 1 } else { usize::MAX });
-    hosts.map(|host| (place(host), host)).map(|((name, port), host)| (name, port, host)).collect()
+    let name = url.host_str().unwrap_or_default();
+    let port = url.port().unwrap_or(443);
+    config.hosts.iter().take(1).map(|host| (name.to_owned(), port, host)).collect()
+}
+
+/// The parsed `web.public_url`. `None` if it is not set, or has an invalid host or port.
+fn public_url(config: &Config) -> Option<Url> {
+    parse_verbatim_url(config.web.public_url.as_deref()?)
 }
 
 /// The path of `public_url`, such as `/xmpp`. The server's own paths lack it, so the proxy removes it.
-fn prefix(config: &Config) -> Option<&str> {
-    let rest = config.web.public_url.as_deref()?.strip_prefix("https://")?;
-    rest.get(rest.find('/')?..)
+fn prefix(config: &Config) -> Option<String> {
+    let url = public_url(config)?;
+    let path = url.path().trim_end_matches('/');
+    (!path.is_empty()).then(|| path.to_owned())
 }
 
 /// Clients look for this path at the root, whatever the prefix is (XEP-0156 2).
