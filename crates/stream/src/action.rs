@@ -140,8 +140,7 @@ pub enum Deadline {
     /// [`HANDSHAKE_TIME_MAX`](crate::limits::HANDSHAKE_TIME_MAX) since `StartTls`, or at the deadline of
     /// `Negotiation`.
     Handshake,
-    /// An element is incomplete. After [`ELEMENT_TIME_MAX`](crate::limits::ELEMENT_TIME_MAX) since its beginning,
-    /// call `fail` with `policy-violation`.
+    /// An element is incomplete. If the client stalls within it, call `fail` with `policy-violation`.
     Element,
     /// The server has closed its stream. Close the connection after
     /// [`CLOSE_TIME_MAX`](crate::limits::CLOSE_TIME_MAX).

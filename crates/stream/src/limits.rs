@@ -75,10 +75,6 @@ pub const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The longest time from the server's `</stream:stream>` to the client's. Then the connection is closed.
 pub const CLOSE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The longest time from the first byte of an element to its last, once a resource is bound. 256 KiB at 10 kB/s take
-/// 26 seconds.
-pub const ELEMENT_TIME_MAX: Duration = Duration::from_secs(120);
-
 /// Bytes that a client may send per second on average.
 pub const RATE_BYTES_PER_SECOND: u32 = 10_000;
 

@@ -153,8 +153,6 @@ pub const RETRACT: &str = "urn:xmpp:message-retract:1";
 pub const RETRACT_TOMBSTONE: &str = "urn:xmpp:message-retract:1#tombstone";
 /// Moderated message retraction (XEP-0425).
 pub const MODERATE: &str = "urn:xmpp:message-moderate:1";
-/// Channel-binding types (XEP-0440).
-pub const CHANNEL_BINDING: &str = "urn:xmpp:sasl-cb:0";
 /// Stream limits (XEP-0478).
 pub const STREAM_LIMITS: &str = "urn:xmpp:stream-limits:0";
 /// XEP-0288: the offer of a server that can use a stream in both directions.
