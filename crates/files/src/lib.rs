@@ -5,12 +5,16 @@
 //! which may hold a secret.
 //!
 //! Whoever creates a file or a folder syncs its name with the functions here.
+//!
+//! [`unix_time`] reads the wall clock. It is here because most crates that do I/O depend on this one.
 
+mod clock;
 mod durable;
 mod pem;
 mod secret;
 mod text;
 
+pub use clock::unix_time;
 pub use durable::{create_folder, sync_folder, sync_name, sync_tree};
 pub use pem::{PemError, certificates, private_key, revocation_lists};
 pub use secret::{SecretLine, secret_line, unquoted};

@@ -1,7 +1,6 @@
 //! The running server, as jobs see it.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use stentor_entities::{Hosts, State};
 use stentor_runtime::Administration;
@@ -70,7 +69,7 @@ impl Context {
 
     /// Milliseconds since 1970 UTC.
     pub fn now() -> u64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+        stentor_files::unix_time().as_millis() as u64
     }
 
     /// Such a time in the format of RFC 3339, to the second.

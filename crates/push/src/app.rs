@@ -1,7 +1,7 @@
 //! An app of the settings, and one call to its service.
 
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -181,5 +181,5 @@ pub(crate) async fn post(
 
 /// Seconds since 1970 UTC.
 pub(crate) fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    stentor_files::unix_time().as_secs()
 }

@@ -3,7 +3,6 @@
 //! UTC.
 
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -102,7 +101,7 @@ pub(super) fn authority_name(directory: &str) -> String {
 }
 
 pub(super) fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    stentor_files::unix_time().as_secs()
 }
 
 impl Certificate {

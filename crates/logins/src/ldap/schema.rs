@@ -1,7 +1,5 @@
 //! Where a directory has its people and groups, and which attributes they have.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use ldap3::{dn_escape, ldap_escape};
 
 /// Stands for the XMPP domain in bases, filters and the suffix of names.
@@ -130,7 +128,7 @@ impl Schema {
 }
 
 fn filled(filter: &str, domain: &str) -> String {
-    let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let seconds = stentor_files::unix_time().as_secs();
     let now = (seconds + SECONDS_BEFORE_1970).saturating_mul(10_000_000);
     compact(filter).replace(NOW, &now.to_string()).replace(DOMAIN, &ldap_escape(domain))
 }

@@ -4,7 +4,7 @@ use super::Session;
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use stentor_auth::{Fault, Found};
 use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::protocol::Internal;
@@ -48,7 +48,7 @@ impl Session {
                     client.end_tokens();
                 }
             }
-            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+            let now = stentor_runtime::now().unix;
             let credential = credential.into_account();
             Ok(client.zip(credential).map(|(client, credential)| FoundClient { client, credential, now }))
         };

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::sync::OnceLock;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -14,7 +14,7 @@ const DESCRIPTORS: &str = "/proc/self/fd";
 pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
     // Rules take each change of this value for a restart.
     static START: OnceLock<f64> = OnceLock::new();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = stentor_files::unix_time();
     let start = *START.get_or_init(|| now.saturating_sub(started.elapsed()).as_secs_f64());
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name| {

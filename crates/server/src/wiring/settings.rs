@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rustls::RootCertStore;
@@ -46,7 +46,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         ..UserLimits::default()
     };
     let entity_hosts = config.hosts.iter().map(entity_host);
-    let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    let started = stentor_files::unix_time().as_millis() as u64;
     let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
     hosts
         .domains

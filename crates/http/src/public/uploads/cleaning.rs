@@ -8,10 +8,11 @@ use std::collections::{BTreeSet, HashSet};
 use actix_web::rt::time::sleep;
 use actix_web::web::Data;
 use futures_util::StreamExt as _;
+use stentor_files::unix_time;
 use tokio::sync::mpsc;
 
 use super::usage::Census;
-use super::{File, Refusal, Uploads, hours, now};
+use super::{File, Refusal, Uploads, hours};
 use crate::limits::REFRESH_PAUSE;
 
 const SHARE_IS_USED: &str = "the account's share is used up";
@@ -61,7 +62,7 @@ impl Uploads {
             self.take_census().await?;
         }
         for domain in self.shares.domains() {
-            self.expire(&domain, hours::hour(now().saturating_sub(self.share(&domain).keep))).await?;
+            self.expire(&domain, hours::hour(unix_time().saturating_sub(self.share(&domain).keep))).await?;
         }
         self.storage.tidy(is_census_due).await
     }
@@ -113,7 +114,7 @@ impl Uploads {
             return result;
         }
         self.space.set_used(bytes);
-        self.usage.publish(&*self.storage, Census { time: now(), files: count, bytes }).await
+        self.usage.publish(&*self.storage, Census { time: unix_time(), files: count, bytes }).await
     }
 
     /// Deletes those of an account's files that are due. Returns the others.
@@ -125,7 +126,7 @@ impl Uploads {
             let is_gone = if removed >= Some(file.time) {
                 self.remove(file, ACCOUNT_IS_REMOVED).await
             } else {
-                now().saturating_sub(file.time) > keep && self.remove(file, IS_TOO_OLD).await
+                unix_time().saturating_sub(file.time) > keep && self.remove(file, IS_TOO_OLD).await
             };
             kept.extend((!is_gone).then_some(file));
         }

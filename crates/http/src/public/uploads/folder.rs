@@ -12,12 +12,12 @@ use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use stentor_files::unix_time;
 use stentor_files::{create_folder, sync_folder, sync_name};
 use stentor_transfer::PART_BYTES;
 use stentor_upload::Space;
 
 use super::body::Body;
-use super::now;
 use super::storage::{self, Doing, File, NOTES, Refusal, Storage};
 use crate::limits::{INCOMPLETE_TIME, RESERVE_BYTES, RESERVE_PARTS};
 
@@ -223,7 +223,8 @@ impl Folder {
     /// Removes uploads that were never finished.
     fn remove_incomplete(&self) -> io::Result<()> {
         let incoming = self.path.join("incoming");
-        for file in files(&incoming)?.iter().filter(|file| now().saturating_sub(file.time) > INCOMPLETE_TIME)
+        for file in
+            files(&incoming)?.iter().filter(|file| unix_time().saturating_sub(file.time) > INCOMPLETE_TIME)
         {
             ignoring(ErrorKind::NotFound, fs::remove_file(incoming.join(&file.name)))?;
         }

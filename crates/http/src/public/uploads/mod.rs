@@ -17,10 +17,11 @@ mod usage;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix_web::rt::spawn;
 use actix_web::{HttpRequest, HttpResponse, web};
+use stentor_files::unix_time;
 use stentor_upload::{Slot, SlotKey, Space};
 use tokio::sync::{Mutex, Notify, mpsc};
 
@@ -95,12 +96,12 @@ impl Uploads {
 
     /// Checks a signed permission for a file with this name. Returns its content.
     pub(super) fn check(&self, ticket: &str, name: &str) -> Option<Slot> {
-        Slot::check(ticket, name, &self.key, now())
+        Slot::check(ticket, name, &self.key, unix_time())
     }
 
     /// Stores the body as the file of a slot, and deletes the account's oldest files if its share is used up.
     pub(super) async fn store(&self, slot: Slot, name: String, payload: web::Payload) -> Result<(), Refusal> {
-        let file = File { account: slot.account, name, bytes: slot.bytes, time: now() };
+        let file = File { account: slot.account, name, bytes: slot.bytes, time: unix_time() };
         self.receive(&file, Box::pin(payload)).await?;
         self.count_new(&file);
         // This is asked last, because the account can be removed during the upload.
@@ -113,7 +114,7 @@ impl Uploads {
             return Err(Refusal::Ended);
         }
         // The storage may have given the file a later time than that of its beginning.
-        if let Err(error) = self.storage.note(hours::path(&file.account, hours::hour(now()))).await {
+        if let Err(error) = self.storage.note(hours::path(&file.account, hours::hour(unix_time()))).await {
             tracing::error!(%error, "could not note the time of an upload; it may be deleted up to a week late");
         }
         if let Err(error) = self.make_room(&file).await {
@@ -162,8 +163,4 @@ impl Uploads {
     fn share(&self, account: &str) -> Share {
         self.shares.of(hours::domain(account)).unwrap_or(Share { bytes_max: 0, keep: UNSERVED_TIME })
     }
-}
-
-fn now() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }

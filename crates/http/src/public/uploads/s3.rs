@@ -10,13 +10,14 @@ use actix_web::rt::time::{sleep, timeout};
 use actix_web::web::Bytes;
 use futures_util::future::{Either, select};
 use futures_util::{Stream, stream};
+use stentor_files::unix_time;
 use stentor_outbound::{AnswerBody, CallError, HttpClient, Method, Request, Response, StatusCode};
 use tokio::sync::mpsc;
 
+use super::Refusal;
 use super::body::Body;
 use super::replay::Replay;
 use super::signing::{AccessKey, Bucket, Page, error_code};
-use super::{Refusal, now};
 use crate::limits::{BUCKET_ANSWER_BYTES_MAX, BUCKET_PAUSES, BUCKET_TIME};
 
 /// Why a request to an S3 server failed.
@@ -89,7 +90,7 @@ impl S3 {
     pub(super) async fn check(&self) -> Result<(), BucketError> {
         self.list("", None).await?;
         // It is among the files, because a key may have rights only there. No file has such a name.
-        let object = format!("files/check-{}", now().as_nanos());
+        let object = format!("files/check-{}", unix_time().as_nanos());
         self.create(&object).await?;
         let read = async { self.accepted(self.head(&object, &[]).await?).await };
         let read = read.await.map(drop);
@@ -210,7 +211,7 @@ impl S3 {
         headers: Headers<'_>,
         has_body: bool,
     ) -> Result<Request<()>, BucketError> {
-        let signed = self.bucket.borrow().sign(method.as_str(), object, parameters, has_body, now());
+        let signed = self.bucket.borrow().sign(method.as_str(), object, parameters, has_body, unix_time());
         let signature = signed.headers.iter().map(|(name, value)| (*name, value.as_bytes()));
         let mut request = Request::builder().method(method).uri(signed.url);
         for (name, value) in signature.chain(headers.iter().copied()) {

@@ -9,11 +9,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use futures_util::{StreamExt as _, stream};
 use sha2::{Digest, Sha256};
+use stentor_files::unix_time;
 use stentor_transfer::{FileAnswer, FileRequest};
 use tokio::sync::mpsc;
 
 use super::storage::{self, File};
-use super::{Refusal, Uploads, hours, now};
+use super::{Refusal, Uploads, hours};
 
 /// The name of the file whose address has this random part. Those of this server are their own names.
 pub(super) fn name_of(slot: &str) -> String {
@@ -71,13 +72,13 @@ pub(super) async fn answer(
 
 /// Begins to store a file. Its days count from now. It displaces no other, even if the account's share is used up.
 fn begin(uploads: Data<Uploads>, account: String, slot: &str, bytes: u64) -> Arriving {
-    let file = File { account, name: name_of(slot), bytes, time: now() };
+    let file = File { account, name: name_of(slot), bytes, time: unix_time() };
     let (parts, mut waiting) = mpsc::channel(1);
     let body = stream::poll_fn(move |context| waiting.poll_recv(context)).map(Ok).boxed_local();
     let stored = spawn(async move {
         uploads.receive(&file, body).await?;
         uploads.count_new(&file);
-        uploads.storage.note(hours::path(&file.account, hours::hour(now()))).await
+        uploads.storage.note(hours::path(&file.account, hours::hour(unix_time()))).await
     });
     Arriving { slot: slot.to_owned(), received: 0, parts, stored }
 }

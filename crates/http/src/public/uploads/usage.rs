@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
+use stentor_files::unix_time;
 
+use super::Refusal;
 use super::storage::Storage;
-use super::{Refusal, now};
 use crate::limits::{CENSUS_FILES_AN_HOUR, CENSUS_PAUSE_MAX};
 
 const USAGE: &str = "usage";
@@ -32,7 +33,7 @@ impl Census {
     pub(super) fn is_outdated(&self) -> bool {
         let pause = Duration::from_secs((self.files / CENSUS_FILES_AN_HOUR).saturating_mul(3_600));
         // After the clock was set back, a census seems to be from the future.
-        now().abs_diff(self.time) >= pause.min(CENSUS_PAUSE_MAX)
+        unix_time().abs_diff(self.time) >= pause.min(CENSUS_PAUSE_MAX)
     }
 }
 
@@ -75,7 +76,7 @@ impl<'a> Note<'a> {
 
 impl Usage {
     pub(super) fn new() -> Self {
-        let process = format!("{}-{}", now().as_nanos(), std::process::id());
+        let process = format!("{}-{}", unix_time().as_nanos(), std::process::id());
         Self { process, census: Cell::default(), change: Cell::default(), noted: Cell::default() }
     }
 
