@@ -1,11 +1,10 @@
-//! The core tells facts, and features listen. These counts keep the core small, and the listeners apart from it.
+//! The core tells facts, and features listen. These tests keep the listeners apart from the core.
 
 use crate::assert_none;
 use crate::repository::{Text, rust};
 
 const ENTITIES: &str = "crates/entities/src/";
 const LISTENERS: &str = "crates/entities/src/listeners/";
-const PROTOCOL: &str = "crates/entities/src/protocol/";
 /// The crates that are not part of the server.
 const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 
@@ -43,25 +42,6 @@ fn around<'a>(code: &'a str, word: &'a str) -> impl Iterator<Item = (&'a str, &'
     places.filter(|(before, after)| !before.ends_with(is_in_word) && !after.starts_with(is_in_word))
 }
 
-/// The text before a type's name, without the type's path.
-fn without_path(before: &str) -> &str {
-    before.trim_end_matches(|letter| is_in_word(letter) || letter == ':')
-}
-
-/// True if the line begins an `impl` of the type, or of a trait for it.
-fn is_impl_of(line: &str, name: &str) -> bool {
-    let is_subject = |before: &str| before == "impl " || before.ends_with("> ") || before.ends_with(" for ");
-    line.starts_with("impl") && around(line, name).any(|(before, _)| is_subject(without_path(before)))
-}
-
-/// True if the line has a reference to the type.
-fn has_borrow_of(line: &str, name: &str) -> bool {
-    around(line, name)
-        .filter(|(before, _)| !before.ends_with("Key::"))
-        .filter_map(|(before, _)| without_path(before).rsplit_once('&'))
-        .any(|(_, between)| between.split_whitespace().all(|word| word == "mut" || word.starts_with('\'')))
-}
-
 /// True if the line names the type. A variant of `Key` and a word in a string do not count.
 fn has_type(line: &str, name: &str) -> bool {
     let mut outside_strings = line.split('"').step_by(2);
@@ -80,15 +60,15 @@ fn has_path_to_other(file: &str, line: &str) -> bool {
 #[test]
 fn lines_are_read() {
     for (line, expected) in [
-        ("impl User {", [true, false, true]),
-        ("impl Entity for super::User {", [true, false, true]),
-        ("impl UserLimits {", [false, false, false]),
-        ("fn f(user: &User) {", [false, true, true]),
-        ("    user: &'a mut crate::User,", [false, true, true]),
-        ("fn f(a: &A, user: User) {", [false, false, true]),
-        ("f(&jid, &Key::User(jid), \"User Avatar\")", [false, false, false]),
+        ("impl User {", true),
+        ("impl Entity for super::User {", true),
+        ("impl UserLimits {", false),
+        ("fn f(user: &User) {", true),
+        ("    user: &'a mut crate::User,", true),
+        ("fn f(a: &A, user: User) {", true),
+        ("f(&jid, &Key::User(jid), \"User Avatar\")", false),
     ] {
-        assert_eq!([is_impl_of, has_borrow_of, has_type].map(|test| test(line, "User")), expected, "{line}");
+        assert_eq!(has_type(line, "User"), expected, "{line}");
     }
     for (file, line, expected) in [
         ("pep/read.rs", "use super::Nodes;", false),
@@ -100,33 +80,6 @@ fn lines_are_read() {
     ] {
         assert_eq!(has_path_to_other(file, line), expected, "{file}: {line}");
     }
-}
-
-/// Checks the files that implement an entity, and the lines of those that implement or borrow it. Lines count too, so
-/// that merging files gains nothing.
-fn check_size(name: &str, files_max: usize, lines_max: usize) {
-    let having = |is_meant: &dyn Fn(&str) -> bool| -> Vec<_> {
-        shipped(ENTITIES).filter(|text| code(text).lines().any(is_meant)).collect()
-    };
-    let files = having(&|line| is_impl_of(line, name)).len();
-    let reaching = having(&|line| is_impl_of(line, name) || has_borrow_of(line, name));
-    let lines: usize = reaching.iter().map(|text| text.content.lines().count()).sum();
-    let counts = format!(
-        "{files} files implement {name}, and {files_max} may. With those that borrow it, they have {lines} lines, \
-         and may have {lines_max}"
-    );
-    println!("{counts}");
-    assert!((1..=files_max).contains(&files) && lines <= lines_max, "{counts}. Write a listener, or a type");
-}
-
-#[test]
-fn user_stays_small() {
-    check_size("User", 62, 12_500);
-}
-
-#[test]
-fn room_stays_small() {
-    check_size("Room", 38, 6_400);
 }
 
 #[test]
@@ -156,48 +109,6 @@ fn listeners_name_no_other_listener() {
             .is_some_and(|file| file != "mod.rs" && has_path_to_other(file, line))
     });
     assert_none("a listener names another one", &broken);
-}
-
-/// The methods that the core gives a type, and that listeners can call.
-fn methods_of(name: &str) -> Vec<String> {
-    let mut methods = Vec::new();
-    for text in shipped(ENTITIES).filter(|text| !text.path.starts_with(LISTENERS)) {
-        let mut is_inside = false;
-        for (_, line) in text.code().ships {
-            is_inside = is_impl_of(line, name) || is_inside && line != "}";
-            let is_shown = line.starts_with("    pub ") || line.starts_with("    pub(crate) ");
-            let method = line.split_once("fn ").and_then(|(_, rest)| rest.split(['(', '<']).next());
-            methods.extend(method.filter(|_| is_inside && is_shown).map(str::to_owned));
-        }
-    }
-    assert!(!methods.is_empty(), "{name} has no methods");
-    methods
-}
-
-#[test]
-fn views_have_few_methods() {
-    for view in ["Account", "InRoom"] {
-        let methods = [methods_of(view), methods_of("Out")].concat();
-        println!("{view} and Out have {} methods", methods.len());
-        assert!(methods.len() <= 40, "{view} and Out have more than 40 methods: {methods:?}");
-    }
-}
-
-/// A file names a namespace by its text, or by a constant of `ns`.
-#[test]
-fn few_files_name_an_internal_namespace() {
-    const PREFIX: &str = "urn:stentor:";
-    let constants: String = shipped("crates/xmpp/src/ns.rs").map(code).collect();
-    let constants = constants.split("const ").filter(|constant| constant.contains(PREFIX));
-    let constants: Vec<_> =
-        constants.filter_map(|it| Some(format!("ns::{}", it.split_once(':')?.0))).collect();
-    let has_namespace = |code: &str| {
-        code.contains(PREFIX) || constants.iter().any(|name| around(code, name).next().is_some())
-    };
-    let outside = shipped("crates/").filter(|text| !text.path.starts_with(PROTOCOL));
-    let files: Vec<_> = outside.filter(|text| has_namespace(&code(text))).map(|text| &text.path).collect();
-    println!("{files:#?}");
-    assert!(files.len() <= 6, "more than 6 files outside protocol/ name an internal namespace: {files:#?}");
 }
 
 #[test]

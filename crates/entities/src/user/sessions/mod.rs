@@ -3,6 +3,7 @@
 mod bind;
 mod compaction;
 mod events;
+mod handover;
 mod reattach;
 mod replay;
 mod resource;

@@ -17,8 +17,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::limits::{ATTACH_TIME_MAX, ENTITY_EVENTS_MAX};
 use stentor_engine::{Attach, Effects, Event, Expected, FromSession, LogId};
-use stentor_engine::{Now, OutboundCopy, SessionKey, Snapshot, TakenOver, ToSession};
-use stentor_xmpp::{Counter, PresenceType, Stanza, StreamCondition, StreamError, Unacknowledged, ns};
+use stentor_engine::{Now, OutboundCopy, SessionKey, TakenOver, ToSession};
+use stentor_xmpp::{Counter, Stanza, StreamCondition, StreamError, Unacknowledged, ns};
 
 /// Sessions that were asked to attach, and have not. A session that drops out of this list is asked again with its
 /// next event.
@@ -45,32 +45,6 @@ pub(crate) struct Gathering {
 type Restored = Option<(u64, Replay)>;
 
 impl User {
-    /// Asks the sessions to attach again. Returns the first events for the next user.
-    pub(crate) fn left(self, effects: &mut Effects) -> Vec<Event> {
-        let (mut expected, attachments, mut gathers) = (Vec::new(), self.attachments, false);
-        for resource in self.resources {
-            if let Some(session) = resource.session {
-                effects.session(session, ToSession::Reattach);
-            }
-            let (session, snapshot) = (resource.session, resource.snapshot());
-            expected.push(Expected { session, jid: resource.jid, snapshot });
-        }
-        for jid in self.ended {
-            let presence = Stanza::presence(PresenceType::Available).with_from(&jid);
-            let snapshot = Snapshot { presence: Some(presence), ..Snapshot::default() };
-            expected.push(Expected { session: None, jid, snapshot });
-        }
-        let mut events = VecDeque::new();
-        if let Some(gathering) = self.gathering {
-            gathers = gathering.is_open;
-            expected.extend(gathering.expected.into_iter().chain(gathering.gone));
-            events = gathering.deferred;
-        }
-        let taken_over = TakenOver { gathers, is_given: false, attachments, resources: expected };
-        events.push_front(Event::TakenOver(taken_over));
-        events.into()
-    }
-
     /// Handles an event while sessions are expected. Returns the event if it can be handled at once.
     pub(crate) fn gather(&mut self, now: Now, event: Event, effects: &mut Effects) -> Option<Event> {
         if let Event::TakenOver(lost) = event {

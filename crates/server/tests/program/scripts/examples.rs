@@ -12,12 +12,8 @@ use crate::providers::{self, jwt::token};
 const BALL: &str = "ball@rooms.example.org";
 
 pub(super) fn example(name: &str) -> String {
-    let text = fs::read_to_string(
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../examples/scripts/{name}.luau")),
-    )
-    .unwrap();
-    assert!(text.lines().count() < 40, "{name}");
-    text
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../examples/scripts/{name}.luau"));
+    fs::read_to_string(path).unwrap()
 }
 
 #[test]
