@@ -3,9 +3,10 @@
 //! All tokens and accounts that are limited to one domain are one *tenant*, and have one share. The API, the console
 //! and ad-hoc commands draw from the same shares.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use actix_web::web::Payload;

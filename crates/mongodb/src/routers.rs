@@ -2,13 +2,14 @@
 //! driver's heartbeats, so the driver would keep sending it a share of all calls.
 
 use crate::cluster::{KEY, REGISTER};
-use crate::connection::{locked, milliseconds};
+use crate::connection::milliseconds;
 use crate::limits::{LEASE_TIME_MAX, PROBE_INTERVAL};
 use futures_util::future::join_all;
 use mongodb::Database;
 use mongodb::bson::doc;
 use mongodb::options::{ReadPreference, SelectionCriteria, ServerAddress};
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 

@@ -1,8 +1,8 @@
 //! Sources that the tests write themselves, and the pieces that they become.
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::path::Path;
-use std::sync::Mutex;
 use stentor_import::{Error, Options, Plan, Report, Source, Spool, read};
 
 /// Reads `source` among these files. Returns each owner with each of its pieces as JSON.
@@ -56,7 +56,7 @@ pub(crate) fn contents(spool: Spool, report: &mut Report) -> Result<Vec<(String,
 pub(crate) fn for_plans(spool: Spool, mut take: impl FnMut(&mut Plan<'_>)) -> Result<(), Error> {
     let (spool, mut last) = (Mutex::new(spool), None);
     loop {
-        last = spool.lock().unwrap().owner_after(last.as_ref())?;
+        last = spool.lock().owner_after(last.as_ref())?;
         let Some(owner) = &last else { return Ok(()) };
         take(&mut Plan::new(&spool, owner, 1_900_000_000_000)?);
     }

@@ -1,7 +1,7 @@
 //! One client of a failover run: it chats, loses its connection and comes back.
 
+use parking_lot::Mutex;
 use std::io::Write;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::{Field, Flow, RESOURCE, Style};

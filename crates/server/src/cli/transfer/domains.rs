@@ -1,8 +1,9 @@
 //! The domains in the sources of an import, and the settings that they need here.
 
+use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use stentor_admin::cli::{Failure, Terminal};
 use stentor_admin::operations::transfer::{Describe, DomainFacts};

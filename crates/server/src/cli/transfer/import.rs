@@ -1,8 +1,8 @@
 //! `stentor import`: it reads the sources, checks their domains, and keeps several owners under way.
 
+use parking_lot::Mutex;
 use std::mem::discriminant;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 use clap::Args;
 use stentor_admin::ControlErrorKind;

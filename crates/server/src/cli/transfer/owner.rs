@@ -1,10 +1,10 @@
 //! The import of one owner. A portion is rehearsed in this process, unless the server has taken it without any remark.
 //! That finds what the server leaves out. So a dry run, an import and its continuation all report the same.
 
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::Path;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
