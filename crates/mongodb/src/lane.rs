@@ -72,7 +72,7 @@ impl MongoLane {
     }
 
     /// Gives every job its result. A transaction that is too large is halved, and an owner who is too large alone is
-    /// refused.
+    /// refused after a few retries.
     fn settle(&mut self, jobs: &mut [Job<'_>]) {
         let target = Arc::clone(&self.target);
         let mut pause = Pause::new(&target.connection, target.config.patience);
@@ -81,13 +81,16 @@ impl MongoLane {
             self.failure = match self.attempt(jobs, owners_max, &mut doubtful) {
                 Ok(()) => None,
                 Err(Stop::Failure(failure)) => Some(failure),
-                Err(Stop::Trouble(Trouble::TooLarge(reason))) => {
-                    if let Some(alone) =
-                        jobs.iter_mut().find(|job| job.result.is_none()).filter(|_| owners_max == 1)
-                    {
-                        alone.result = Some(Err(CommitError::Store(reason)));
-                    }
+                Err(Stop::Trouble(Trouble::TooLarge(_))) if owners_max > 1 => {
                     owners_max = owners_max.div_ceil(2);
+                    None
+                }
+                Err(Stop::Trouble(error @ Trouble::TooLarge(_))) => {
+                    if let Err(error) = pause.wait(error)
+                        && let Some(alone) = jobs.iter_mut().find(|job| job.result.is_none())
+                    {
+                        alone.result = Some(Err(CommitError::Store(error.to_string())));
+                    }
                     None
                 }
                 Err(Stop::Trouble(trouble)) => pause

@@ -48,6 +48,11 @@ pub(crate) const KILL_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) const PLACEMENT_TIMES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(2));
 /// The pauses between attempts.
 pub(crate) const PAUSES: Backoff = Backoff::from_millis(5, 500);
+/// The retries of one call or batch after MongoDB's `TransactionTooLargeForCache`. The error depends on what else is in
+/// the cache, but a transaction that can never fit must not hold up its lane.
+pub(crate) const CACHE_RETRIES_MAX: u32 = 3;
+/// The pause before a retry after `TransactionTooLargeForCache`, in which the database can write its cache to disk.
+pub(crate) const CACHE_PAUSE: Duration = Duration::from_millis(500);
 /// The time after which a call that keeps failing is logged as an outage. A request to the register gives up before, and
 /// the cluster's thread logs that.
 pub(crate) const OUTAGE_TIME_MIN: Duration = REGISTER_TIME_MAX;

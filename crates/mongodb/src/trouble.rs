@@ -1,7 +1,7 @@
 //! Why a call to the database failed, and the pauses before it is repeated.
 
 use crate::connection::Connection;
-use crate::limits::{OUTAGE_TIME_MIN, PAUSES};
+use crate::limits::{CACHE_PAUSE, CACHE_RETRIES_MAX, OUTAGE_TIME_MIN, PAUSES};
 use mongodb::bson::Document;
 use mongodb::error::{Error, ErrorKind};
 use std::time::{Duration, Instant};
@@ -29,7 +29,8 @@ pub(crate) enum Trouble {
     /// The user is not accepted, or lacks a privilege. In an open store this may pass, while users are being changed.
     #[error("{0}")]
     Denied(String),
-    /// The transaction does not fit into the database's cache. It had no effect.
+    /// The database's cache was full, mostly with this transaction. It had no effect. The same transaction may fit once
+    /// the database has written the cache to disk.
     #[error("{0}")]
     TooLarge(String),
     /// The call had no effect, and another attempt would fail as well.
@@ -51,6 +52,17 @@ impl Trouble {
             AUTHENTICATION_FAILED => Self::Denied(reason),
             _ if FINAL_CODES.contains(&code) => Self::Final(reason),
             _ => Self::Passing(reason),
+        }
+    }
+
+    /// True if the call should not be retried. `is_open` says whether the store was opened. `cache_retries` counts the
+    /// retries after a full cache so far.
+    fn is_final(&self, is_open: bool, cache_retries: u32) -> bool {
+        match self {
+            Self::Passing(_) | Self::Outdated(_) => false,
+            Self::Denied(_) => !is_open,
+            Self::TooLarge(_) => cache_retries >= CACHE_RETRIES_MAX,
+            Self::Final(_) => true,
         }
     }
 
@@ -97,25 +109,27 @@ impl From<Trouble> for Fault {
 pub(crate) struct Pause<'a> {
     connection: &'a Connection,
     count: u32,
+    /// How often the cache of the database was full.
+    cache_retries: u32,
     began: Instant,
     time: Duration,
 }
 
 impl<'a> Pause<'a> {
     pub(crate) fn new(connection: &'a Connection, time: Duration) -> Self {
-        Self { connection, count: 0, began: Instant::now(), time }
+        Self { connection, count: 0, cache_retries: 0, began: Instant::now(), time }
     }
 
     /// Waits for the next attempt. Returns the trouble at once if it is final, or if the time is over.
     #[expect(clippy::disallowed_methods, reason = "the thread is there to wait for the database")]
     pub(crate) fn wait(&mut self, trouble: Trouble) -> Result<(), Trouble> {
-        let is_final = match trouble {
-            Trouble::Passing(_) | Trouble::Outdated(_) => false,
-            Trouble::Denied(_) => !self.connection.is_open(),
-            Trouble::TooLarge(_) | Trouble::Final(_) => true,
-        };
+        let is_final = trouble.is_final(self.connection.is_open(), self.cache_retries);
         self.connection.routers.suspect();
-        let pause = PAUSES.pause(self.count);
+        let mut pause = PAUSES.pause(self.count);
+        if matches!(trouble, Trouble::TooLarge(_)) {
+            self.cache_retries += 1;
+            pause = CACHE_PAUSE;
+        }
         if is_final || self.began.elapsed() + pause > self.time {
             return Err(trouble);
         }
@@ -162,6 +176,15 @@ mod tests {
         let failed = |code: i32| doc! { "ok": 1, "writeErrors": [{ "code": code, "errmsg": "no" }] };
         assert!(matches!(check(failed(11_000)), Some(Trouble::Final(_))));
         assert!(matches!(check(failed(112)), Some(Trouble::Passing(_))));
+    }
+
+    #[test]
+    fn full_cache_is_retried_a_few_times() {
+        let error =
+            Trouble::of_code(388, "transaction is too large and will not fit in the storage engine cache");
+        assert!(!error.is_final(true, 0));
+        assert!(!error.is_final(true, CACHE_RETRIES_MAX - 1));
+        assert!(error.is_final(true, CACHE_RETRIES_MAX));
     }
 
     #[test]
