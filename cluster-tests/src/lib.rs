@@ -1,7 +1,7 @@
 //! Runs the clients of other projects, and the load generator, against the servers of `stentor-testkit`.
 //!
 //! - [`driver`] controls any client with the protocol that `clients/README.md` describes.
-//! - [`install`] installs the third-party clients into the target folder.
+//! - [`clients`] finds the third-party clients.
 //! - [`load`] runs many clients that chat in a cluster, with accounts that [`accounts`] creates.
 //! - [`scenario`] runs one story with two clients, and counts its steps.
 //! - [`killed`] runs such stories while members of the cluster are killed.
@@ -11,8 +11,8 @@
 //! Everything waits for a condition with a deadline. A child process dies with the thread that started it.
 
 pub mod accounts;
+pub mod clients;
 pub mod driver;
-pub mod install;
 pub mod killed;
 pub mod load;
 pub mod scenario;

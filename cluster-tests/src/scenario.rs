@@ -15,8 +15,6 @@ pub enum Outcome {
     Passed,
     /// A client lacks an ability that the step needs. The text is the reason.
     NotApplicable(String),
-    /// A program that the step needs is missing. The text is the reason.
-    Skipped(String),
     /// Something else happened. The text describes it.
     Failed(String),
 }
@@ -34,7 +32,6 @@ impl fmt::Display for Outcome {
         match self {
             Self::Passed => f.write_str("ok"),
             Self::NotApplicable(reason) => write!(f, "not applicable: {reason}"),
-            Self::Skipped(reason) => write!(f, "skipped: {reason}"),
             Self::Failed(reason) => write!(f, "FAILED: {reason}"),
         }
     }

@@ -1,22 +1,20 @@
 //! Unmodified third-party clients chat with each other through the server.
 //!
-//!     cargo test --package stentor-cluster-tests --test third_party -- [--against SERVER] [CLIENT]
+//! Pairs of clients go through the same steps. A step that a client cannot do is not applicable.
 //!
-//! This installs the clients, and then runs pairs of them through the same steps. `CLIENT` selects the pairs with
-//! that client. `SERVER` is `stentor`, `members`, `killed` or `prosody`. By default, the test uses the first three.
-//! `prosody` checks the steps themselves. A client that is not available is skipped with the reason, and counted.
-//! A step that a client cannot do is not applicable.
+//! `STENTOR_CLIENT` selects the pairs with that client. `STENTOR_AGAINST` is `stentor`, `members`, `killed` or
+//! `prosody`. By default, the test uses the first three. `prosody` checks the steps themselves.
 
-use std::path::Path;
-use std::process::ExitCode;
+use std::collections::BTreeMap;
+use std::env;
 use std::thread;
 use std::time::Instant;
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::Program;
-use stentor_cluster_tests::install::{CLIENTS, Client, Missing};
 use stentor_cluster_tests::killed;
 use stentor_cluster_tests::scenario::{self, Outcome};
 use stentor_testkit::process;
-use stentor_testkit::server::{self, Cluster, Mechanisms, NoCluster, Server};
+use stentor_testkit::server::{self, Cluster, Mechanisms, Server};
 
 /// The pairs of clients. All libraries are paired with each other, and each program with two clients that behave
 /// differently.
@@ -37,26 +35,31 @@ const SERVERS: &[&str] = &["stentor", MEMBERS, KILLED];
 const MEMBERS: &str = "members";
 const KILLED: &str = "killed";
 
-struct Arguments {
-    against: Option<String>,
-    client: Option<String>,
-}
+/// The command that starts each client, by the client's name.
+type Programs = BTreeMap<&'static str, Program>;
 
-fn main() -> ExitCode {
-    let arguments = arguments(std::env::args().skip(1));
-    let wanted =
-        |(a, b): &(&str, &str)| arguments.client.as_deref().is_none_or(|name| name == *a || name == *b);
-    let pairs: Vec<_> = PAIRS.iter().copied().filter(wanted).collect();
-    let programs = install(&pairs);
-    let names = arguments.against.as_deref().map_or(SERVERS.to_vec(), |name| vec![name]);
+#[test]
+#[ignore = "needs PostgreSQL, slixmpp, xmpp.js, tokio-xmpp, Profanity, go-sendxmpp"]
+fn pairs_of_clients_chat() -> Result<(), String> {
+    let mut pairs = PAIRS.to_vec();
+    if let Ok(client) = env::var("STENTOR_CLIENT") {
+        pairs.retain(|(a, b)| client == *a || client == *b);
+        assert!(!pairs.is_empty(), "no pair has the client {client}");
+    }
+    let mut programs = Programs::new();
+    for name in pairs.iter().flat_map(|&(a, b)| [a, b]) {
+        programs.insert(name, clients::program(name)?);
+    }
+    let server = env::var("STENTOR_AGAINST").ok();
+    let names = server.as_deref().map_or(SERVERS.to_vec(), |name| vec![name]);
     let outcomes: Vec<Outcome> = names.iter().flat_map(|name| against(name, &programs, &pairs)).collect();
     let count = |kind: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| kind(outcome)).count();
     let failed = count(|outcome| matches!(outcome, Outcome::Failed(_)));
-    let skipped = count(|outcome| matches!(outcome, Outcome::Skipped(_)));
     let passed = count(|outcome| *outcome == Outcome::Passed);
     println!("{} not applicable", count(|outcome| matches!(outcome, Outcome::NotApplicable(_))));
-    println!("{passed} passed, {failed} failed, {skipped} skipped");
-    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("{passed} passed, {failed} failed, 0 skipped");
+    assert_eq!(failed, 0, "some steps failed");
+    Ok(())
 }
 
 /// Runs all pairs at the same time against the server with this name.
@@ -104,15 +107,12 @@ fn start(name: &str) -> Result<Vec<Box<dyn Server>>, Outcome> {
 }
 
 fn cluster() -> Result<Cluster, Outcome> {
-    let mut cluster = Cluster::new(&killed::MEMBERS).map_err(|error| match error {
-        NoCluster::Absent(reason) => Outcome::Skipped(reason),
-        NoCluster::Broken(reason) => Outcome::Failed(reason),
-    })?;
+    let mut cluster = Cluster::new(&killed::MEMBERS).map_err(Outcome::Failed)?;
     cluster.start(&killed::MEMBERS).map_err(Outcome::Failed)?;
     Ok(cluster)
 }
 
-/// Runs all available pairs while two members are killed.
+/// Runs all pairs while two members are killed.
 fn while_members_die(programs: &Programs, pairs: &[(&'static str, &'static str)]) -> Vec<Outcome> {
     let start = Instant::now();
     let mut outcomes = Vec::new();
@@ -120,13 +120,8 @@ fn while_members_die(programs: &Programs, pairs: &[(&'static str, &'static str)]
         println!("{who}: {step}: {outcome}");
         outcomes.push(outcome);
     };
-    let mut there = Vec::new();
-    for &(a, b) in pairs {
-        match (program(programs, a), program(programs, b)) {
-            (Ok(first), Ok(second)) => there.push(((a, first), (b, second))),
-            (Err(outcome), _) | (_, Err(outcome)) => say(&format!("{a} + {b}"), "install", outcome),
-        }
-    }
+    let there: Vec<_> =
+        pairs.iter().map(|&(a, b)| ((a, program(programs, a)), (b, program(programs, b)))).collect();
     match cluster() {
         Ok(mut cluster) => {
             match killed::play(&mut cluster, &there) {
@@ -163,58 +158,14 @@ fn needs_plain(client: &str, server: &str) -> bool {
     }
 }
 
-/// Options of the usual test harness are accepted, and have no effect.
-fn arguments(mut given: impl Iterator<Item = String>) -> Arguments {
-    let mut arguments = Arguments { against: None, client: None };
-    while let Some(argument) = given.next() {
-        match argument.as_str() {
-            "--against" => arguments.against = given.next(),
-            option if option.starts_with('-') => {}
-            name => arguments.client = Some(name.to_owned()),
-        }
-    }
-    arguments
-}
-
-type Programs = Vec<(&'static str, Result<Program, Missing>)>;
-
-/// Installs the clients of these pairs, all at the same time.
-fn install(pairs: &[(&str, &str)]) -> Programs {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR"))
-        .parent()
-        .expect("the temporary folder is in the target folder");
-    let clients =
-        CLIENTS.iter().filter(|client| pairs.iter().any(|(a, b)| client.name == *a || client.name == *b));
-    thread::scope(|scope| {
-        let install = |client: &'static Client| {
-            scope.spawn(move || {
-                let start = Instant::now();
-                let program = client.install(target);
-                println!("install {}: {:.1} s", client.name, start.elapsed().as_secs_f64());
-                (client.name, program)
-            })
-        };
-        let installing: Vec<_> = clients.map(install).collect();
-        installing.into_iter().map(|client| client.join().expect("installing does not panic")).collect()
-    })
-}
-
-/// The program of a client. The error is the result for tests that need it.
-fn program<'a>(programs: &'a Programs, name: &str) -> Result<&'a Program, Outcome> {
-    match programs.iter().find(|(client, _)| *client == name) {
-        Some((_, Ok(program))) => Ok(program),
-        Some((_, Err(Missing::Absent(reason)))) => Err(Outcome::Skipped(format!("{name}: {reason}"))),
-        Some((_, Err(Missing::Broken(reason)))) => Err(Outcome::Failed(format!("{name}: {reason}"))),
-        None => Err(Outcome::Failed(format!("{name} is not in clients/"))),
-    }
+/// The command that starts the client of a selected pair.
+fn program<'a>(programs: &'a Programs, name: &str) -> &'a Program {
+    programs.get(name).expect("each client of the selected pairs was found")
 }
 
 fn tell(server: &dyn Server, programs: &Programs, (a, b): (&'static str, &'static str)) -> Vec<Outcome> {
     let start = Instant::now();
-    let told = match (program(programs, a), program(programs, b)) {
-        (Ok(first), Ok(second)) => scenario::play(server, (a, first), (b, second)),
-        (Err(outcome), _) | (_, Err(outcome)) => vec![("install", outcome)],
-    };
+    let told = scenario::play(server, (a, program(programs, a)), (b, program(programs, b)));
     let lines: Vec<_> =
         told.iter().map(|(step, outcome)| format!("{a} + {b}: {step}: {outcome}\n")).collect();
     println!("{}{a} + {b}: {:.1} s", lines.concat(), start.elapsed().as_secs_f64());

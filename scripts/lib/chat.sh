@@ -7,6 +7,7 @@ readonly CONVERSE_SHA256=634f31fa0f7b0e47f1abc60d870ff6805c737577399920ebe92da4c
 fetch_chat() {
     local folder=$1 draft
     [ ! -e "$folder/converse.min.js" ] || return 0
+    [ -z "${STENTOR_NO_INSTALL-}" ] || return 1
     command -v npm >/dev/null || return 1
     say "fetching Converse.js $CONVERSE_VERSION"
     draft=$(mktemp -d "$(dirname "$folder")/chat.XXXXXX") || return 1

@@ -4,6 +4,7 @@
 # need_daemon PROGRAM PACKAGE...: as need_program, but the package does not start its service.
 need_daemon() (
     ! command -v "$1" >/dev/null || return 0
+    may_install "$1"
     [ "$(id -u)" = 0 ] || give_up "$1 is missing; install it, for example with apt-get install ${*:2}"
     policy=/usr/sbin/policy-rc.d
     if [ ! -e "$policy" ]; then

@@ -36,6 +36,7 @@ readonly FOLDER=${CARGO_TARGET_DIR:-$PWD/target}/mongodb-$VERSION
 
 install_servers() {
     local conda
+    may_install MongoDB
     conda=$(command -v micromamba || command -v mamba || command -v conda) ||
         give_up "MongoDB is missing, and so is micromamba, which could install it"
     say "installing MongoDB $VERSION"
@@ -47,6 +48,7 @@ install_servers() {
 
 # The package has no shell, so commands go through Python.
 install_client() {
+    may_install pymongo
     need_program python3 python3
     say "installing pymongo $PYMONGO_VERSION"
     # Debian keeps a part of the module in a package of its own.
@@ -92,7 +94,10 @@ start_process() {
     local place=$dir/$1/$2 command
     mkdir -p "$place/data"
     # A journal takes 300 MB otherwise, and a cache half of the machine's memory.
-    command=("${bin}mongod" --replSet "$2" --dbpath "$place/data" --wiredTigerCacheSizeGB 0.25 --oplogSize 200
+    local cache=0.25
+    # Tests write the largest values. MongoDB may abort a transaction that takes a tenth of its cache.
+    [ ! -e "$dir/light" ] || cache=1
+    command=("${bin}mongod" --replSet "$2" --dbpath "$place/data" --wiredTigerCacheSizeGB "$cache" --oplogSize 200
         --wiredTigerEngineConfigString "log=(file_max=20MB,prealloc=false)")
     case $2 in
         a) command+=(--configsvr) ;;

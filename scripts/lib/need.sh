@@ -20,11 +20,17 @@ answer_help() {
     exit
 }
 
+# may_install TOOL: ends the script if a test has started it. Tests set STENTOR_NO_INSTALL, because they install nothing.
+may_install() {
+    [ -z "${STENTOR_NO_INSTALL-}" ] || give_up "$1 is missing; run ./scripts/install-test-tools"
+}
+
 # need_program PROGRAM PACKAGE...: installs Debian's packages if there is no PROGRAM.
 need_program() {
     local program=$1
     shift
     command -v "$program" >/dev/null && return
+    may_install "$program"
     local as_root=
     [ "$(id -u)" = 0 ] || as_root=sudo
     command -v apt-get >/dev/null || give_up "$program is missing; install it and try again"
@@ -36,23 +42,6 @@ need_program() {
     local install="$apt install --yes --no-install-recommends $*"
     # The list of packages may be old, or none.
     $install >/dev/null 2>&1 || { $apt update >/dev/null && $install >/dev/null; } || give_up "cannot install $*"
-}
-
-# need_oracles: Python with lxml in target/oracles, and Java, for the parsers that ours is compared with. Without them
-# those tests are skipped and say so.
-need_oracles() {
-    local folder=${CARGO_TARGET_DIR:-$PWD/target}/oracles list=crates/xml/tests/differential/requirements.txt
-    command -v javac >/dev/null || (need_program javac default-jdk-headless) || true
-    cmp --silent "$list" "$folder/installed" && return
-    command -v python3 >/dev/null || (need_program python3 python3) || return 0
-    # Debian keeps a part of the module in a package of its own.
-    python3 -m venv --clear "$folder" >/dev/null 2>&1 || {
-        (need_program python3-venv python3-venv) || true
-        python3 -m venv --clear "$folder" || return 0
-    }
-    say "installing $(tr '\n' ' ' <"$list")"
-    "$folder/bin/python" -m pip install --quiet --no-compile --requirement "$list" && cp "$list" "$folder/installed" ||
-        say "lxml cannot be installed; the tests with it will be skipped"
 }
 
 # The version that rust-toolchain.toml names.

@@ -33,6 +33,7 @@ programs() {
 }
 
 install_it() {
+    may_install PostgreSQL
     [ "$(id -u)" = 0 ] || give_up "PostgreSQL is missing; install it, for example with apt-get install postgresql"
     if [ ! -e "$policy" ]; then
         trap 'rm -f "$policy"' EXIT

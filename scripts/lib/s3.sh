@@ -22,6 +22,7 @@ need_garage() {
     garage=$(command -v garage) && return
     garage=$folder/bin/garage
     [ ! -x "$garage" ] || return 0
+    may_install Garage
     local conda
     conda=$(command -v micromamba || command -v mamba || command -v conda) ||
         give_up "the S3 server Garage is missing, and so is micromamba, which could install it"

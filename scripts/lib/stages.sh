@@ -34,8 +34,8 @@ stage() {
 }
 
 # counts_of LOG: the tests that passed, failed, were skipped, and are not applicable. It adds up the summaries of Rust's
-# test programs, and others such as `3 passed, 0 failed, 1 skipped`. A test prints `skipped:` if a program is missing,
-# which is a failure in CI. It prints `not applicable:` if no installation would help, as on a machine without IPv6.
+# test programs, and others such as `3 passed, 0 failed, 1 skipped`. A trial prints `skipped:` if a program is missing,
+# which is a failure in CI. A test prints `not applicable:` if no installation would help, as on a machine without IPv6.
 counts_of() {
     awk '
         # A test may show the output of a program of its own. So only the last summary of a test program counts.
@@ -60,14 +60,15 @@ failures_of() {
         !is_hidden' "$1"
 }
 
-# Prints what failed or was skipped, and the counts. Ends the script: with failure if anything failed.
+# finish [NOTE]: prints what failed or was skipped, the note, and the counts. Ends the script: with failure if anything failed.
 finish() {
     [ -n "${is_outermost-}" ] || exit 0
     cat "$STENTOR_STAGES"/*.report
-    awk '
+    awk -v note="${1-}" '
         { passed += $1; failed += $2; skipped += $3; inapplicable += $4 }
         END {
             print ""
+            if (note != "") print note
             if (inapplicable) print inapplicable " not applicable"
             print passed " passed, " failed " failed, " skipped " skipped"
             exit failed != 0

@@ -14,10 +14,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
 use stentor_testkit::client::Client;
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::process::{Process, bound_to_us, free_address};
 use stentor_testkit::proxy::{Cut, Proxy};
 use stentor_testkit::server::{self, Cluster, Server, Tls};
+use stentor_testkit::tools::require;
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -157,22 +157,20 @@ fn orderer(cluster: &Cluster, members: &[&'static str]) -> Option<&'static str> 
 }
 
 /// A cluster, its authority, and its secret. No member runs yet.
-fn prepare(members: &[&'static str], seconds: u64) -> Result<Option<(Cluster, Pebble, String)>> {
-    if let Err(reason) = debian_package("pebble", "pebble") {
-        println!("skipped: {reason}");
-        return Ok(None);
-    }
-    let Some(mut cluster) = server::cluster(members)? else { return Ok(None) };
+fn prepare(members: &[&'static str], seconds: u64) -> Result<(Cluster, Pebble, String)> {
+    require("pebble")?;
+    let mut cluster = server::cluster(members)?;
     let (pebble, secret) = (Pebble::start(&cluster, seconds), cluster.run(&["cluster", "key"])?);
     members.iter().for_each(|member| write_secret(&cluster, member, &secret));
     cluster.federate("listen = []\nlisten_tls = []\nauthorities = ['../root.pem']");
     ["h.example", "rooms.h.example"].into_iter().for_each(|name| pebble.resolve(name));
-    Ok(Some((cluster, pebble, secret)))
+    Ok((cluster, pebble, secret))
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, Pebble"]
 fn one_member_orders_and_another_answers() -> Result {
-    let Some((mut cluster, pebble, secret)) = prepare(&MEMBERS, 90 * 86_400)? else { return Ok(()) };
+    let (mut cluster, pebble, secret) = prepare(&MEMBERS, 90 * 86_400)?;
     let ports = MEMBERS.map(|member| (member, free_address().unwrap(), free_address().unwrap()));
     for (member, challenges, peers) in ports {
         cluster.set(member, "FEDERATION__LISTEN_TLS", &format!("['{peers}']"));
@@ -296,8 +294,9 @@ fn secret_changes(
 
 /// Nobody asks for anything here, and the first start has no certificate.
 #[test]
+#[ignore = "needs PostgreSQL, Pebble"]
 fn short_certificate_is_renewed() -> Result {
-    let Some((mut cluster, pebble, _)) = prepare(&["a"], 15)? else { return Ok(()) };
+    let (mut cluster, pebble, _) = prepare(&["a"], 15)?;
     let challenges = free_address().unwrap();
     pebble.port_80.redirect(challenges);
     pebble.port_80.restore();

@@ -37,8 +37,9 @@ fn message(sender: usize) -> Value {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn any_member_answers_and_sends_only_once() -> Result {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     let free = || free_address().map_err(|error| error.to_string());
     let [a, b] = [free()?, free()?];
     for (name, port) in MEMBERS.into_iter().zip([a, b]) {

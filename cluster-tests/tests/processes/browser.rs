@@ -2,10 +2,10 @@
 //! Another uses the libraries of other web clients, xmpp.js and Strophe, over WebSocket and BOSH. A further test
 //! wakes a sleeping phone by its push service.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use stentor_cluster_tests::install::{Missing, browser, libraries};
+use stentor_cluster_tests::clients::{browser, libraries};
 use stentor_cluster_tests::story;
 use stentor_testkit::process::{bound_to_us, free_address, run};
 use stentor_testkit::server::{DOMAIN, Server, Stentor, cluster};
@@ -13,18 +13,21 @@ use stentor_testkit::server::{DOMAIN, Server, Stentor, cluster};
 const PASSWORD: &str = "a-plague-on-both-your-houses";
 
 #[test]
+#[ignore = "needs Chromium"]
 fn two_people_chat_in_a_browser() {
     in_browser("story.mjs");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn invited_guest_arrives_in_a_private_chat() {
     in_browser("guest.mjs");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn administrator_invites_resets_and_bans() {
-    let Some(folder) = installed(browser) else { return };
+    let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
     let settings = format!(
         "[web]\nlisten = [\"{web}\"]\npublic_url = \"https://{web}\"\n[admin]\nlisten = [\"{admin}\"]\n"
@@ -38,8 +41,9 @@ fn administrator_invites_resets_and_bans() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn office_does_its_chores_and_a_user_helps_herself() {
-    let Some(folder) = installed(browser) else { return };
+    let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
     let settings = format!(
         "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\naccount = true\nname = 'Verona Club'\n\
@@ -70,30 +74,35 @@ fn office_does_its_chores_and_a_user_helps_herself() {
 
 /// Loads the page as many times as the environment variable `RELOADS` says.
 #[test]
+#[ignore = "needs Chromium"]
 fn page_is_loaded_again_and_again() {
     in_browser("reloads.mjs");
 }
 
 #[test]
+#[ignore = "needs web libraries"]
 fn disabled_account_lets_no_client_in() {
     with_libraries("disabled.mjs");
 }
 
 #[test]
+#[ignore = "needs web libraries"]
 fn two_people_chat_through_web_libraries() {
     with_libraries("story.mjs");
 }
 
 #[test]
+#[ignore = "needs web libraries"]
 fn push_service_wakes_a_sleeping_phone() {
     with_libraries("push.mjs");
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, web libraries"]
 fn bosh_session_continues_at_any_member() {
-    let Some(folder) = installed(libraries) else { return };
+    let folder = libraries().unwrap_or_else(|why| panic!("{why}"));
     let names = ["a", "b"];
-    let Some(mut cluster) = cluster(&names).expect("a cluster") else { return };
+    let mut cluster = cluster(&names).expect("a cluster");
     cluster.start(&names).expect("it runs");
     for person in ["alice", "bob"] {
         cluster.add_user(person, PASSWORD).expect("a new account");
@@ -107,28 +116,15 @@ fn bosh_session_continues_at_any_member() {
     println!("{told}");
 }
 
-/// The folder with the packages for a test. `None` if they are not available, which is printed.
-fn installed(install: fn(&Path) -> Result<PathBuf, Missing>) -> Option<PathBuf> {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    match install(target.parent().expect("the temporary folder is in the target folder")) {
-        Ok(folder) => Some(folder),
-        Err(Missing::Absent(reason)) => {
-            println!("skipped: {reason}");
-            None
-        }
-        Err(Missing::Broken(reason)) => panic!("{reason}"),
-    }
-}
-
 /// Runs a script that uses the server's own page.
 fn in_browser(name: &str) {
-    let Some(folder) = installed(browser) else { return };
+    let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     tell(&folder, name, "/chat/", &folder.join("node_modules/converse.js/dist"));
 }
 
 /// Runs a script that uses the libraries of other web clients.
 fn with_libraries(name: &str) {
-    let Some(folder) = installed(libraries) else { return };
+    let folder = libraries().unwrap_or_else(|why| panic!("{why}"));
     tell(&folder, name, "", Path::new("none"));
 }
 

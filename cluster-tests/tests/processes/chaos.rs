@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use stentor_testkit::process::{self, Process};
+use stentor_testkit::tools::NO_INSTALL;
 use tempfile::TempDir;
 
 type Result<T = ()> = std::result::Result<T, String>;
@@ -25,6 +26,7 @@ fn chaos(arguments: &str) -> Result<(Command, TempDir)> {
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir();
     let (folder, mut command) = (folder.map_err(|e| e.to_string())?, process::bound_to_us(SCRIPT));
     command
+        .envs([NO_INSTALL])
         .env("STENTOR_PROGRAM", process::built("stentor")?)
         .env("STENTOR_LOAD", process::built("stentor-load")?);
     command.env("TMPDIR", folder.path()).args(arguments.split(' '));
@@ -42,6 +44,7 @@ fn left_in(folder: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn short_run_keeps_the_promise() -> Result {
     let report = tempfile::tempdir().map_err(|e| e.to_string())?;
     let (mut command, folder) = chaos("--seed 1 --minutes 0.75 --clients 16 --rate 60 --json --report")?;
@@ -60,6 +63,7 @@ fn short_run_keeps_the_promise() -> Result {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn interrupted_or_killed_run_leaves_nothing() -> Result {
     for (signal, code) in [("-INT", Some(2)), ("-KILL", None)] {
         let (mut command, folder) =

@@ -18,8 +18,9 @@ fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Valu
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn chores_reach_all_members() -> Result {
-    let Some(mut cluster) = server::cluster(&["a", "b"])? else { return Ok(()) };
+    let mut cluster = server::cluster(&["a", "b"])?;
     cluster.start(&["a", "b"])?;
     cluster.settled(&["a", "b"])?;
     let rows: String = (0..=COUNT).map(|number| format!("u{number},{PASSWORD}\n")).collect();

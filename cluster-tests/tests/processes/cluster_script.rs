@@ -4,13 +4,14 @@
 use std::fs;
 use std::io::{self, BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use stentor_testkit::debian::debian_package;
+use stentor_cluster_tests::clients::target_folder;
 use stentor_testkit::process::{self, Process, until};
+use stentor_testkit::tools::{NO_INSTALL, missing, require};
 use tempfile::{NamedTempFile, TempDir};
 
 type Result<T = ()> = std::result::Result<T, String>;
@@ -44,7 +45,20 @@ impl Script {
     /// Sets the folder for the script's files, and the program that it starts.
     fn lead(&self, command: &mut Command) {
         command.env("CARGO_TARGET_DIR", self.folder.path()).env("STENTOR_PROGRAM", &self.program);
-        command.envs(process::THREADS);
+        command.envs(process::THREADS).envs([NO_INSTALL]);
+    }
+
+    /// Lets the script use an installed tool. Its folder in cargo's target folder has a name that begins with `prefix`.
+    fn link_tool(&self, prefix: &str) -> Result {
+        let mut result = Err(missing(&format!("target/{prefix}*")));
+        for entry in fs::read_dir(target_folder()?).map_err(|e| e.to_string())?.flatten() {
+            let name = entry.file_name();
+            if name.to_string_lossy().starts_with(prefix) {
+                symlink(entry.path(), self.folder.path().join(name)).map_err(|e| e.to_string())?;
+                result = Ok(());
+            }
+        }
+        result
     }
 
     fn run(&self, arguments: &[&str]) -> Result<String> {
@@ -130,19 +144,6 @@ fn is_free(port: u16) -> bool {
     })
 }
 
-/// True if PostgreSQL is installed. If not, a line about that is printed.
-fn has_postgres() -> bool {
-    static INSTALLED: OnceLock<Result<String>> = OnceLock::new();
-    let install = || process::run(Command::new(format!("{SCRIPTS}/lib/postgres.sh")).arg("install"));
-    match INSTALLED.get_or_init(install) {
-        Ok(_) => true,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            false
-        }
-    }
-}
-
 /// The processes whose command line contains this text.
 fn processes_with(part: &str) -> Vec<String> {
     let mut found = Vec::new();
@@ -166,10 +167,8 @@ fn are_gone(folders: &[&Path]) -> Result {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn script_starts_changes_and_stops_a_cluster() -> Result {
-    if !has_postgres() {
-        return Ok(());
-    }
     let script = Script::new()?;
     what_cannot_be_is_refused(&script)?;
 
@@ -233,7 +232,7 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
     // Kills the process that should stop the database.
     let database = script.database()?;
     let keeper = processes_with(&format!("postgres.sh start {}", database.display()));
-    process::run(Command::new("kill").arg("-9").args(keeper))?;
+    process::run(Command::new("sh").args(["-c", "kill -9 \"$@\"", "sh"]).args(keeper))?;
     script.run(&["down"])?;
     assert!(!script.home().exists() && !database.exists());
     are_gone(&[&script.home(), &database])?;
@@ -262,11 +261,10 @@ fn what_cannot_be_is_refused(script: &Script) -> Result {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, Converse.js, curl"]
 fn killing_the_script_stops_its_cluster() -> Result {
-    if !has_postgres() {
-        return Ok(());
-    }
     let script = Script::new()?;
+    script.link_tool("chat-")?;
     let mut command = process::bound_to_us(format!("{SCRIPTS}/run"));
     script.lead(command.args(["--cluster", "3"]).env("STENTOR_CLUSTER_PORT", script.port.to_string()));
     let run = Printing::spawn(&mut command)?;
@@ -286,12 +284,9 @@ fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
     let victim = printed.trim_end().rsplit(' ').next().unwrap_or_default();
     let place = script.run(&["stentor", "1", "cluster", "locate", "alice@localhost"])?;
     assert!(place.contains(&format!("is served by m{victim}")), "{place}{printed}");
-    let Some(url) = printed.split(' ').find(|word| word.ends_with("/chat/")) else {
-        println!("skipped: the script could not fetch the chat");
-        return Ok(());
-    };
+    let url = printed.split(' ').find(|word| word.ends_with("/chat/")).ok_or("the hint has no chat page")?;
     assert!(!url.contains(&format!("127.0.0.{victim}:")), "{printed}");
-    debian_package("curl", "curl")?;
+    require("curl")?;
     let get = |url: String| {
         process::run(Command::new("curl").args(["--silent", "--fail", "--insecure", "--noproxy", "*", &url]))
     };
@@ -301,15 +296,17 @@ fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
     Ok(())
 }
 
-/// They only start with `STENTOR_FULL`, because each takes a minute.
 #[test]
-fn script_runs_databases_of_three_nodes() -> Result {
+fn script_refuses_a_wrong_store_or_database_command() -> Result {
     let script = Script::new()?;
     script.is_refused(&["up", "--store", "other"], "--store must be postgres, patroni or mongodb");
     script.is_refused(&["database", "kill", "primary"], "there is no database of several nodes");
-    if std::env::var_os("STENTOR_FULL").is_none() {
-        return Ok(());
-    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Patroni, MongoDB; slow"]
+fn script_runs_databases_of_three_nodes() -> Result {
     survives_its_primary("patroni", "switch")?;
     survives_its_primary("mongodb", "add-shard")
 }
@@ -317,9 +314,9 @@ fn script_runs_databases_of_three_nodes() -> Result {
 /// `change` is the planned change that this database has.
 fn survives_its_primary(store: &str, change: &str) -> Result {
     let script = Script::new()?;
-    let mut install = Command::new(format!("{SCRIPTS}/lib/{store}.sh"));
-    script.lead(install.arg("install"));
-    process::run(&mut install)?;
+    if store == "mongodb" {
+        script.link_tool("mongodb-")?;
+    }
     let mut command = process::bound_to_us(format!("{SCRIPTS}/run"));
     script.lead(command.args(["--cluster", "3", "--store", store]));
     let run = Printing::spawn(command.env("STENTOR_CLUSTER_PORT", script.port.to_string()))?;

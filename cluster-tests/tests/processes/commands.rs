@@ -7,35 +7,24 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use stentor_cluster_tests::install::{CLIENTS, Missing};
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::story;
 use stentor_testkit::process::{bound_to_us, free_address};
 use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
-/// A script that uses slixmpp. `None` if slixmpp cannot be installed here; the test then prints that it is skipped.
-fn script(name: &str) -> Result<Option<Command>> {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-    let slixmpp = CLIENTS.iter().find(|client| client.name == "slixmpp").ok_or("no such client")?;
-    match slixmpp.install(target) {
-        Ok(program) => {
-            let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
-            let mut command = bound_to_us(python);
-            command.arg(client.with_file_name(name));
-            Ok(Some(command))
-        }
-        Err(Missing::Absent(reason)) => {
-            println!("skipped: {reason}");
-            Ok(None)
-        }
-        Err(Missing::Broken(reason)) => Err(reason),
-    }
+/// The command that runs a script of `clients/slixmpp`.
+fn script(name: &str) -> Result<Command> {
+    let mut command = bound_to_us(clients::slixmpp_python()?);
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/slixmpp").join(name));
+    Ok(command)
 }
 
 #[test]
+#[ignore = "needs slixmpp"]
 fn person_removes_a_device_and_invites_somebody() -> Result {
-    let Some(mut command) = script("commands.py")? else { return Ok(()) };
+    let mut command = script("commands.py")?;
     let server = Stentor::start(Mechanisms::ScramOnly)?;
     server.add_user("romeo", "romeo")?;
     let address = server.address(Tls::Starttls);
@@ -44,8 +33,9 @@ fn person_removes_a_device_and_invites_somebody() -> Result {
 }
 
 #[test]
+#[ignore = "needs slixmpp"]
 fn administrator_manages_an_account_by_xep_0133() -> Result {
-    let Some(mut command) = script("administration.py")? else { return Ok(()) };
+    let mut command = script("administration.py")?;
     let server = Stentor::start(Mechanisms::ScramOnly)?;
     server.add_user("admin", "admin")?;
     server.operate(&["admin", "grant", &format!("admin@{DOMAIN}"), "--role", "administer"])?;
@@ -55,8 +45,9 @@ fn administrator_manages_an_account_by_xep_0133() -> Result {
 }
 
 #[test]
+#[ignore = "needs slixmpp"]
 fn clients_meet_each_example_of_a_script() -> Result {
-    let Some(mut command) = script("rules.py")? else { return Ok(()) };
+    let mut command = script("rules.py")?;
     let server = Stentor::with_plain("[web]\nlisten = []\n")?;
     ["juliet", "romeo", "device-1"].into_iter().try_for_each(|name| server.add_user(name, name))?;
     let address = server.address(Tls::Starttls);
@@ -66,8 +57,9 @@ fn clients_meet_each_example_of_a_script() -> Result {
 
 /// The operator gets the report as a message, as a log line and as a metric.
 #[test]
+#[ignore = "needs slixmpp"]
 fn report_of_a_spammer_reaches_the_operator() -> Result {
-    let Some(mut command) = script("report.py")? else { return Ok(()) };
+    let mut command = script("report.py")?;
     let fault = |error: std::io::Error| error.to_string();
     let metrics = free_address().map_err(fault)?;
     let server = Stentor::with(&format!(
@@ -96,8 +88,9 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
 
 /// docs/compliance.md must have a row for each line that the script prints about the suites.
 #[test]
+#[ignore = "needs slixmpp"]
 fn server_has_all_that_the_compliance_suites_ask() -> Result {
-    let Some(mut command) = script("compliance.py")? else { return Ok(()) };
+    let mut command = script("compliance.py")?;
     let fault = |error: std::io::Error| error.to_string();
     let folder = tempfile::TempDir::new().map_err(fault)?;
     let secret = folder.path().join("secret");

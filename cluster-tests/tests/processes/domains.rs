@@ -17,14 +17,19 @@ const HOST: &str = "[[host]]\ndomain = 'h.example'\ncertificate = '../made/certi
 const ACCOUNTS: usize = 4;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn domains_change_while_members_run() -> Result {
-    domains_change_on(Engine::Postgres)?;
-    // The gate has a shorter test in `mongodb.rs`.
-    if std::env::var_os("STENTOR_FULL").is_some() { domains_change_on(Engine::MongoDb) } else { Ok(()) }
+    domains_change_on(Engine::Postgres)
+}
+
+#[test]
+#[ignore = "needs MongoDB; slow"]
+fn domains_change_while_members_run_on_mongodb() -> Result {
+    domains_change_on(Engine::MongoDb)
 }
 
 fn domains_change_on(engine: Engine) -> Result {
-    let Some(mut cluster) = server::cluster_on(engine, &MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster_on(engine, &MEMBERS)?;
     cluster.run(&["init", "s.example", "t.example", "h.example", "--folder", "made"])?;
     MEMBERS.iter().try_for_each(|name| cluster.launch(name, PROFILE))?;
     cluster.settled(&MEMBERS)?;

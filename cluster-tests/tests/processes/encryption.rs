@@ -2,9 +2,8 @@
 //! encrypted messages, directly and in a room.
 
 use serde_json::{Value, json};
-use std::path::Path;
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::{Driver, Login, Program};
-use stentor_cluster_tests::install::{CLIENTS, Missing};
 use stentor_testkit::client::Client;
 use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 
@@ -13,6 +12,7 @@ type Result<T = ()> = std::result::Result<T, String>;
 const NAMES: [&str; 2] = ["alice", "bob"];
 
 #[test]
+#[ignore = "needs Profanity"]
 fn strangers_exchange_encrypted_messages() -> Result {
     meet(|_, people| {
         for ((driver, _), other) in people.iter_mut().zip(NAMES.iter().rev()) {
@@ -27,6 +27,7 @@ fn strangers_exchange_encrypted_messages() -> Result {
 
 /// One of them owns the room, and the other is a member. Each has to find the other in the room's lists.
 #[test]
+#[ignore = "needs Profanity"]
 fn members_exchange_encrypted_messages_in_room() -> Result {
     let room = format!("balcony@rooms.{DOMAIN}");
     meet(|server, people| {
@@ -63,16 +64,7 @@ type Person = (Driver, &'static str);
 
 /// Logs in two clients of different accounts, which publish their keys, and then runs the story.
 fn meet(story: impl FnOnce(&Stentor, &mut [Person; 2]) -> Result) -> Result {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-    let profanity = CLIENTS.iter().find(|client| client.name == "profanity").ok_or("no such client")?;
-    let program = match profanity.install(target) {
-        Ok(program) => program,
-        Err(Missing::Absent(reason)) => {
-            println!("skipped: {reason}");
-            return Ok(());
-        }
-        Err(Missing::Broken(reason)) => return Err(reason),
-    };
+    let program = clients::program("profanity")?;
     // PLAIN is for the client that reads the archive.
     let server = Stentor::start(Mechanisms::PlainToo)?;
     let [alice, bob] = NAMES;

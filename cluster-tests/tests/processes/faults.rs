@@ -32,8 +32,9 @@ const FAULTS: &[Fault] = &[
 
 /// One test for all steps, because each step needs the members of the previous one.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn cluster_survives_killed_hanging_and_leaving_members() -> Result {
-    let Some(mut cluster) = cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = cluster(&MEMBERS)?;
     cluster.restore(&accounts::backup(CLIENTS, GROUP)?)?;
     cluster.start(&MEMBERS)?;
     any_member_answers(&cluster)?;
@@ -307,8 +308,9 @@ fn one_starts_alone(cluster: &mut Cluster) -> Result {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn member_with_different_settings_is_refused() -> Result {
-    let Some(mut cluster) = cluster(&["a", "b"])? else { return Ok(()) };
+    let mut cluster = cluster(&["a", "b"])?;
     cluster.start(&["a"])?;
     cluster.launch("b", "keep = false")?;
     assert_eq!(cluster.ended("b")?.code(), Some(1));

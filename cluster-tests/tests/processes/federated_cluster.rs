@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use stentor_cluster_tests::install::CLIENTS;
+use stentor_cluster_tests::clients;
 use stentor_testkit::client::Client;
 use stentor_testkit::process::{
     Process, THREADS, bound_to_us, built, free_address, last_lines, run, run_with_input,
@@ -68,8 +68,9 @@ impl Far {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn killing_the_connected_member_loses_no_message() -> Result {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     let far = Far::start(cluster.authority())?;
     cluster.federate(&format!(
         "listen = []\nlisten_tls = []\neither = [{FAR:?}]\nservers = {{ {FAR:?} = \"{}\" }}",
@@ -136,17 +137,10 @@ fn killing_the_connected_member_loses_no_message() -> Result {
 
 /// XEP-0114: a component may connect to any member, whichever one owns its domain.
 #[test]
+#[ignore = "needs PostgreSQL, slixmpp"]
 fn a_component_connects_to_any_member() -> Result {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-    let slixmpp = CLIENTS.iter().find(|client| client.name == "slixmpp").ok_or("no slixmpp")?;
-    let python = match slixmpp.install(target) {
-        Ok(program) => program.into_iter().next().ok_or("no Python")?,
-        Err(reason) => {
-            println!("skipped: {reason:?}");
-            return Ok(());
-        }
-    };
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let python = clients::slixmpp_python()?;
+    let mut cluster = server::cluster(&MEMBERS)?;
     let (secret, domain) = (cluster.folder().join("component"), format!("echo.{DOMAIN}"));
     std::fs::write(&secret, "secret").map_err(|e| e.to_string())?;
     let mut ports = Vec::new();

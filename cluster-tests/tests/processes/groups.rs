@@ -15,8 +15,9 @@ fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Valu
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn change_of_a_group_survives_each_member() -> Result {
-    let Some(mut cluster) = server::cluster(&["a", "b"])? else { return Ok(()) };
+    let mut cluster = server::cluster(&["a", "b"])?;
     cluster.start(&["a", "b"])?;
     cluster.settled(&["a", "b"])?;
     let users: String = (0..COUNT).map(|number| format!("<user name='u{number}'/>")).collect();

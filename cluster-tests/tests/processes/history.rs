@@ -3,10 +3,9 @@
 
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::process::{Command, Stdio};
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::{Driver, Login, Program};
-use stentor_cluster_tests::install::{CLIENTS, Missing};
 use stentor_testkit::process::{self, Process, bound_to_us, built, run};
 use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
 
@@ -14,17 +13,6 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 fn jid(name: &str) -> String {
     format!("{name}@{DOMAIN}")
-}
-
-/// The program of a client, or the reason why it is missing.
-fn install(name: &str) -> Result<std::result::Result<Program, String>> {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-    let client = CLIENTS.iter().find(|client| client.name == name).ok_or("no such client")?;
-    match client.install(target) {
-        Ok(program) => Ok(Ok(program)),
-        Err(Missing::Absent(reason)) => Ok(Err(format!("{name}: {reason}"))),
-        Err(Missing::Broken(reason)) => Err(reason),
-    }
 }
 
 /// Logs in to an account. Its password is its name.
@@ -48,14 +36,10 @@ fn expect(driver: &mut Driver, event: Value) -> Result<Value> {
 }
 
 #[test]
+#[ignore = "needs slixmpp, Profanity"]
 fn two_clients_show_the_same_history() -> Result {
-    let (slixmpp, profanity) = match (install("slixmpp")?, install("profanity")?) {
-        (Ok(slixmpp), Ok(profanity)) => (slixmpp, profanity),
-        (Err(reason), _) | (_, Err(reason)) => {
-            println!("skipped: {reason}");
-            return Ok(());
-        }
-    };
+    let slixmpp = clients::program("slixmpp")?;
+    let profanity = clients::program("profanity")?;
     let server = server::start("stentor", Mechanisms::ScramOnly)?;
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
@@ -100,14 +84,10 @@ fn talk(server: &dyn Server, slixmpp: &Program, profanity: &Program) -> Result {
 
 /// Gajim keeps its own history. So the test also sees messages that come twice.
 #[test]
+#[ignore = "needs slixmpp, Gajim, namespaces"]
 fn desktop_client_has_the_history_of_the_other() -> Result {
-    let (slixmpp, gajim) = match (install("slixmpp")?, install("gajim")?) {
-        (Ok(slixmpp), Ok(gajim)) => (slixmpp, gajim),
-        (Err(reason), _) | (_, Err(reason)) => {
-            println!("skipped: {reason}");
-            return Ok(());
-        }
-    };
+    let slixmpp = clients::program("slixmpp")?;
+    let gajim = clients::program("gajim")?;
     let server = server::start("stentor", Mechanisms::ScramOnly)?;
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
@@ -197,16 +177,11 @@ fn go(client: &mut Driver, how: &str) -> Result {
 /// other members. One client gets the messages live, and another reads them from the archive later. Both see the
 /// same, without gaps or repeats.
 #[test]
+#[ignore = "needs PostgreSQL, slixmpp"]
 fn history_survives_the_death_of_its_member() -> Result {
-    let program = match install("slixmpp")? {
-        Ok(program) => program,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            return Ok(());
-        }
-    };
+    let program = clients::program("slixmpp")?;
     let names = ["a", "b", "c"];
-    let Some(mut cluster) = server::cluster(&names)? else { return Ok(()) };
+    let mut cluster = server::cluster(&names)?;
     cluster.start(&names)?;
     for account in ["alice", "bob"] {
         cluster.add_user(account, account)?;
@@ -235,14 +210,9 @@ fn history_survives_the_death_of_its_member() -> Result {
 
 /// A client pages through 10,000 messages, from the first to the last and back, while two others write to each other.
 #[test]
+#[ignore = "needs slixmpp"]
 fn long_archive_is_read_whole_while_others_write() -> Result {
-    let program = match install("slixmpp")? {
-        Ok(program) => program,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            return Ok(());
-        }
-    };
+    let program = clients::program("slixmpp")?;
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     // The first settings belong to `[limits]`. They are raised because the writers send fast.
     let server = server::Stentor::with(

@@ -5,6 +5,7 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use stentor_testkit::process::{self, Process, until};
+use stentor_testkit::tools::NO_INSTALL;
 use tempfile::TempDir;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -13,10 +14,11 @@ const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const DEADLINE: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "needs systemd-nspawn, Converse.js, root"]
 fn installation_page_works_for_a_newcomer() {
     let program = process::built("stentor").expect("it builds");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/try-install");
-    let output = Command::new(script).arg(program).output().expect("it runs");
+    let output = Command::new(script).envs([NO_INSTALL]).arg(program).output().expect("it runs");
     println!("{}", String::from_utf8_lossy(&output.stdout));
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

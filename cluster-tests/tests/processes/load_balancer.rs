@@ -8,11 +8,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
-use stentor_cluster_tests::install::{Missing, libraries};
+use stentor_cluster_tests::clients::libraries;
 use stentor_testkit::client::Client;
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::process::{Process, bound_to_us, free_address, run};
-use stentor_testkit::server::{Cluster, DOMAIN, NoCluster, Server, Tls};
+use stentor_testkit::server::{Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::tools::require;
 
 const MANUAL: &str = include_str!("../../../docs/load-balancer.md");
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
@@ -210,18 +210,11 @@ fn wrong_headers_end_their_connections(cluster: &Cluster, member: Ports) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, HAProxy, web libraries"]
 fn haproxy_names_the_clients_of_three_members() {
-    if let Err(reason) = debian_package("haproxy", "haproxy") {
-        return println!("skipped: {reason}");
-    }
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("it is in the target folder");
-    let (mut cluster, libraries) = match (Cluster::new(&MEMBERS), libraries(target)) {
-        (Ok(cluster), Ok(libraries)) => (cluster, libraries),
-        (Err(NoCluster::Broken(reason)), _) | (_, Err(Missing::Broken(reason))) => panic!("{reason}"),
-        (Err(NoCluster::Absent(reason)), _) | (_, Err(Missing::Absent(reason))) => {
-            return println!("skipped: {reason}");
-        }
-    };
+    require("haproxy").expect("it is installed");
+    let libraries = libraries().expect("they are installed");
+    let mut cluster = Cluster::new(&MEMBERS).expect("a cluster");
     let front = Ports::free();
     let members = start_members(&mut cluster, front);
     for person in ["romeo", "juliet", "alice", "bob"] {

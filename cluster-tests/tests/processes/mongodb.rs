@@ -14,8 +14,9 @@ const MESSAGES: usize = 40;
 
 /// One test for all steps, because the database takes long to start.
 #[test]
+#[ignore = "needs MongoDB, PostgreSQL; slow"]
 fn messages_survive_a_killed_member_and_a_move() -> Result {
-    let Some(mut cluster) = cluster_on(Engine::MongoDb, &MEMBERS)? else { return Ok(()) };
+    let mut cluster = cluster_on(Engine::MongoDb, &MEMBERS)?;
     cluster.restore(&accounts::backup(CLIENTS, 4)?)?;
     check_warns(&cluster)?;
     cluster.start(&MEMBERS)?;
@@ -76,7 +77,7 @@ fn has_kept_domain(cluster: &Cluster) -> Result {
 }
 
 fn moves_to_postgres(from: &Cluster) -> Result {
-    let Some(mut to) = cluster(&["a"])? else { return Ok(()) };
+    let mut to = cluster(&["a"])?;
     let backup = |cluster: &Cluster| -> Result<String> {
         let file = cluster.folder().join("backup");
         cluster.ask("a", &["backup", &file.to_string_lossy()])?;

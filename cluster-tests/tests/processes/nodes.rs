@@ -5,28 +5,13 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::process::Stdio;
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::{DEADLINE, Program};
-use stentor_cluster_tests::install::{CLIENTS, Missing};
 use stentor_testkit::process::{Process, bound_to_us, last_lines, run, until};
 use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
-
-/// The Python program with slixmpp. `None` if it is not available, which is printed.
-fn slixmpp() -> Result<Option<Program>> {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-    let slixmpp = CLIENTS.iter().find(|client| client.name == "slixmpp").ok_or("no such client")?;
-    match slixmpp.install(target) {
-        Ok(program) => Ok(Some(program)),
-        Err(Missing::Absent(reason)) => {
-            println!("skipped: {reason}");
-            Ok(None)
-        }
-        Err(Missing::Broken(reason)) => Err(reason),
-    }
-}
 
 /// Runs the steps with this server. `kill` kills the server or members that are running, and returns the address at
 /// which to continue.
@@ -63,8 +48,9 @@ fn play<S: Server>(program: &Program, mut server: S, kill: impl Fn(&mut S) -> Re
 }
 
 #[test]
+#[ignore = "needs slixmpp"]
 fn slixmpp_uses_every_pubsub_request() -> Result {
-    let Some(program) = slixmpp()? else { return Ok(()) };
+    let program = clients::program("slixmpp")?;
     let server = server::Stentor::start(Mechanisms::ScramOnly)?;
     play(&program, server, |server| {
         server.restart()?;
@@ -75,8 +61,9 @@ fn slixmpp_uses_every_pubsub_request() -> Result {
 /// Tests nicknames, avatars, vCards, bookmarks, read markers and encryption keys, each with the plugin that programs
 /// use for it.
 #[test]
+#[ignore = "needs slixmpp"]
 fn personal_data_is_the_same_in_all_clients() -> Result {
-    let Some(program) = slixmpp()? else { return Ok(()) };
+    let program = clients::program("slixmpp")?;
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     let server = server::Stentor::start(Mechanisms::ScramOnly)?;
     ["hamlet", "francisco", "horatio"].iter().try_for_each(|name| server.add_user(name, name))?;
@@ -88,8 +75,9 @@ fn personal_data_is_the_same_in_all_clients() -> Result {
 }
 
 #[test]
+#[ignore = "needs slixmpp"]
 fn guest_logs_in_without_an_account() -> Result {
-    let Some(program) = slixmpp()? else { return Ok(()) };
+    let program = clients::program("slixmpp")?;
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     let server = server::Stentor::with_guests()?;
     server.add_user("alice", "alice")?;
@@ -105,9 +93,10 @@ fn guest_logs_in_without_an_account() -> Result {
 
 /// The members that owned the node are killed one after the other. A new member takes over.
 #[test]
+#[ignore = "needs PostgreSQL, slixmpp"]
 fn items_arrive_although_members_are_killed() -> Result {
-    let Some(program) = slixmpp()? else { return Ok(()) };
-    let Some(mut cluster) = server::cluster(&["a", "b", "c"])? else { return Ok(()) };
+    let program = clients::program("slixmpp")?;
+    let mut cluster = server::cluster(&["a", "b", "c"])?;
     cluster.start(&["a", "b"])?;
     play(&program, cluster, |cluster| {
         cluster.start(&["c"])?;

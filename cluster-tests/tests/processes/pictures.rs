@@ -5,9 +5,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
-use std::path::Path;
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::{Driver, Login};
-use stentor_cluster_tests::install::{CLIENTS, Missing};
 use stentor_testkit::client::Client;
 use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 
@@ -51,14 +50,9 @@ fn publish(server: &Stentor, (name, picture, sha1): (&str, &str, &str)) -> Resul
 }
 
 #[test]
+#[ignore = "needs Gajim, namespaces"]
 fn contacts_see_each_others_pictures() {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
-    let gajim = CLIENTS.iter().find(|client| client.name == "gajim").unwrap();
-    let program = match gajim.install(target) {
-        Ok(program) => program,
-        Err(Missing::Absent(reason)) => return println!("skipped: {reason}"),
-        Err(Missing::Broken(reason)) => panic!("{reason}"),
-    };
+    let program = clients::program("gajim").unwrap();
     let server = Stentor::start(Mechanisms::PlainToo).unwrap();
     for person in PEOPLE {
         server.add_user(person.0, person.0).unwrap();

@@ -9,8 +9,9 @@ const MEMBERS: [&str; 2] = ["a", "b"];
 const PEOPLE: usize = 6;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn survivor_ends_the_sessions_of_disabled_people() -> Result<(), String> {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     let service = MockService::start();
     service.always(200, r#"{"allow":true}"#);
     for member in MEMBERS {

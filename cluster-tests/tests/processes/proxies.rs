@@ -7,41 +7,21 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use stentor_cluster_tests::install::{Missing, libraries};
+use stentor_cluster_tests::clients::libraries;
 use stentor_testkit::client::Client;
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::process::{Process, bound_to_us, free_address, run};
 use stentor_testkit::server::{DOMAIN, Server, Stentor, Tls};
+use stentor_testkit::tools::require;
 use tempfile::TempDir;
 
 const PASSWORD: &str = "parting-is-such-sweet-sorrow";
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// True if the program of this Debian package is available. If not, the reason is printed.
-fn is_there(program: &str, package: &str) -> bool {
-    match debian_package(program, package) {
-        Ok(()) => true,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            false
-        }
-    }
-}
-
 /// Runs the script of the web libraries through a proxy. `start` starts the proxy with the printed configuration, in
 /// this folder.
-fn through(name: &str, package: &str, start: impl FnOnce(&Path, String, &Stentor) -> Command) {
-    if !is_there(name, package) {
-        return;
-    }
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR"))
-        .parent()
-        .expect("the temporary folder is in the target folder");
-    let packages = match libraries(target) {
-        Ok(folder) => folder,
-        Err(Missing::Absent(reason)) => return println!("skipped: {reason}"),
-        Err(Missing::Broken(reason)) => panic!("{reason}"),
-    };
+fn through(name: &str, start: impl FnOnce(&Path, String, &Stentor) -> Command) {
+    require(name).expect("it is installed");
+    let packages = libraries().expect("they are installed");
     let [behind, before] = [(); 2].map(|()| free_address().expect("a free port"));
     let settings = format!(
         "[web]\nlisten = [\"{behind}\"]\nproxies = [\"127.0.0.1\"]\npublic_url = \"https://{before}\"\n"
@@ -74,8 +54,9 @@ fn write(folder: &Path, name: &str, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs nginx, web libraries"]
 fn web_clients_talk_through_nginx() {
-    through("nginx", "nginx-light", |folder, printed, _| {
+    through("nginx", |folder, printed, _| {
         let own: String =
             printed.lines().filter(|line| !line.contains("[::]")).map(|line| format!("{line}\n")).collect();
         write(folder, "stentor.conf", &own.replace("listen ", "listen 127.0.0.1:"));
@@ -93,8 +74,9 @@ fn web_clients_talk_through_nginx() {
 }
 
 #[test]
+#[ignore = "needs HAProxy, web libraries"]
 fn web_clients_talk_through_haproxy() {
-    through("haproxy", "haproxy", |folder, printed, _| {
+    through("haproxy", |folder, printed, _| {
         // The printed configuration has a command that creates the file with certificate and key.
         let make = printed.lines().find_map(|line| line.strip_prefix("#     ")).expect("a command");
         run(Command::new("sh").args(["-c", make]).stdin(Stdio::null())).expect("made");
@@ -108,8 +90,9 @@ fn web_clients_talk_through_haproxy() {
 }
 
 #[test]
+#[ignore = "needs Caddy, web libraries"]
 fn web_clients_talk_through_caddy() {
-    through("caddy", "caddy", |folder, printed, _| {
+    through("caddy", |folder, printed, _| {
         // The proxy must not change the machine's trusted certificates.
         let own = "{\n\tadmin off\n\tdefault_bind 127.0.0.1\n\tauto_https off\n\tskip_install_trust\n}\n";
         let file = write(folder, "Caddyfile", &format!("{own}{printed}"));
@@ -121,10 +104,9 @@ fn web_clients_talk_through_caddy() {
 }
 
 #[test]
+#[ignore = "needs coturn"]
 fn coturn_accepts_the_passwords_for_calls() {
-    if !is_there("turnserver", "coturn") {
-        return;
-    }
+    require("turnserver").expect("it is installed");
     let folder = TempDir::new().expect("a folder");
     let address = free_address().expect("a free port");
     let secret = write(folder.path(), "secret", "but-soft-what-light\n");

@@ -24,8 +24,9 @@ const GROUP: u32 = 6;
 const RENEWED: &str = "renewed";
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn clients_notice_no_change_of_keys() -> Result {
-    let Some(mut cluster) = server::cluster(&ALL)? else { return Ok(()) };
+    let mut cluster = server::cluster(&ALL)?;
     cluster.restore(&accounts::backup(CLIENTS, GROUP)?)?;
     cluster.start(&MEMBERS)?;
     let arguments = ["--rate", "100", "--seconds", "600", "--until-eof", "--no-origin-ids"];

@@ -265,8 +265,9 @@ fn all<T: Send>(people: &mut [T], act: impl Fn(&mut T) -> Result + Sync) -> Resu
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn readings_arrive_once_though_a_member_dies() -> Result {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     let size = Size::get();
     cluster.restore(&accounts::backup(size.sensors + size.subscribers, 1)?)?;
     cluster.start(&MEMBERS)?;

@@ -8,8 +8,9 @@ use stentor_testkit::server::{Cluster, DOMAIN, cluster};
 type Result<T = ()> = std::result::Result<T, String>;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn cluster_continues_from_a_standby_without_last_commits() -> Result {
-    let Some(mut cluster) = cluster(&["a", "b", "c"])? else { return Ok(()) };
+    let mut cluster = cluster(&["a", "b", "c"])?;
     let jid = |name: &str| format!("{name}@{DOMAIN}");
     cluster.start(&["a", "b"])?;
     cluster.ask("a", &["user", "add", &jid("alice"), "--password", "secret"])?;

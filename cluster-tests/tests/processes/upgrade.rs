@@ -10,8 +10,9 @@ const HOST: &str = "[[host]]\ndomain = 'h.example'\ncertificate = '../made/certi
                     key = '../made/certificates/h.example.key'\n";
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     cluster.run(&["init", "h.example", "--folder", "made"])?;
     cluster.restore(&accounts::backup_of_level(1, 2, 1)?)?;
     cluster.start(&MEMBERS)?;
@@ -50,8 +51,9 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn level_2_keeps_its_features_until_finish() -> Result<(), String> {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     cluster.restore(&accounts::backup_of_level(2, 2, 1)?)?;
     cluster.start(&MEMBERS)?;
     cluster.ask("b", &["domain", "add", "s.example"])?;

@@ -34,8 +34,9 @@ fn backlog(cluster: &Cluster) -> Result<Option<u64>> {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn backlog_is_sent_after_a_takeover() -> Result {
-    let Some(mut cluster) = server::cluster_on(Engine::Postgres, &MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster_on(Engine::Postgres, &MEMBERS)?;
     // Nobody accepts its connections yet.
     let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
     let address = listener.local_addr().map_err(|e| e.to_string())?;

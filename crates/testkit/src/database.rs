@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 
 use crate::certificates::write_private;
 use crate::process;
+use crate::tools::NO_INSTALL;
 
 /// Starts and changes PostgreSQL servers.
 pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/postgres.sh");
@@ -61,9 +62,9 @@ pub struct Database {
 }
 
 impl Database {
-    /// Starts PostgreSQL. `None` if it is not available. The reason is printed, and the test counts as skipped.
-    pub fn postgres() -> Option<Self> {
-        Self::start(Engine::Postgres).inspect_err(|reason| println!("skipped: {reason}")).ok()
+    /// Starts PostgreSQL. Panics if it is missing or does not start.
+    pub fn postgres() -> Self {
+        Self::start(Engine::Postgres).unwrap()
     }
 
     /// Environment variables for a server in `folder`.
@@ -106,6 +107,7 @@ impl Database {
         let script = if engine == Engine::MongoDb { MONGODB_SCRIPT } else { SCRIPT };
         let mut command = Command::new(script);
         command
+            .envs([NO_INSTALL])
             .arg(how)
             .arg(&folder)
             .args(of.map(|of| &of.folder))
@@ -124,7 +126,9 @@ impl Database {
         let Some(((user, name), password, address)) = parts else {
             let _ = child.wait();
             let _ = fs::remove_dir_all(&folder);
-            return Err(format!("{engine:?} cannot be had here; the reason stands above"));
+            return Err(format!(
+                "{engine:?} does not start; if it is missing, run ./scripts/install-test-tools"
+            ));
         };
         Ok(Self { engine, address, user, name, password, url: line.trim_end().to_owned(), folder, child })
     }

@@ -7,6 +7,7 @@
 //! | a cluster, or a server for the clients of other projects | [`server`] |
 //! | a client that sends anything, and reads text or [`element`]s | [`client`] |
 //! | a connection that is cut or held | [`proxy`] |
+//! | a program of another project | [`tools`] |
 //!
 //! It uses no crate of the server. Everything waits for a condition, with a deadline.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
@@ -15,7 +16,6 @@ pub mod certificates;
 pub mod checked;
 pub mod client;
 pub mod database;
-pub mod debian;
 pub mod element;
 pub mod metrics;
 pub mod mock_service;
@@ -24,3 +24,4 @@ pub mod program;
 pub mod proxy;
 pub mod scram;
 pub mod server;
+pub mod tools;

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{OnceLock, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// The pause between two checks of a state that sends no event.
@@ -78,47 +78,21 @@ impl Drop for Process {
     }
 }
 
-/// `cargo`, without the variables that describe the package of the running test. Some build scripts depend on these
-/// variables, and would run again whenever the tests are started in another way.
-pub fn cargo() -> Command {
-    let mut cargo = Command::new(env!("CARGO"));
-    for (name, _) in std::env::vars_os() {
-        let name_text = name.to_string_lossy();
-        if name_text.starts_with("CARGO_MANIFEST_") || name_text.starts_with("CARGO_PKG_") {
-            cargo.env_remove(&name);
-        }
-    }
-    cargo
-}
-
-/// Returns the path of one of our programs. It is built first if necessary, with the profile of the tests.
+/// Returns the path of one of our programs, in the target folder of the running test.
 ///
-/// The command builds the test target `program` of each program, for the whole workspace, as for all tests. Another
-/// selection of packages would have other features and compile the dependencies again. With the variable
-/// `STENTOR_BUILT`, nothing is built: the programs in the target folder are used as they are.
+/// Cargo builds a program together with the tests of its package. So the tests of another package need `--workspace`,
+/// as in `./scripts/test`.
 pub fn built(program: &str) -> Result<PathBuf, String> {
-    // Cargo has built the programs of the package whose test it runs.
     if let Some(path) = std::env::var_os(format!("CARGO_BIN_EXE_{program}")) {
         return Ok(path.into());
     }
-    static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    let build = || {
-        let tests = std::env::current_exe().map_err(|e| e.to_string())?;
-        let folder = tests.ancestors().nth(2).ok_or("the tests are not in a target folder")?;
-        if std::env::var_os("STENTOR_BUILT").is_some() {
-            return Ok(folder.to_owned());
-        }
-        let profile = match folder.file_name().and_then(|name| name.to_str()) {
-            Some("debug") | None => "test",
-            Some(profile) => profile,
-        };
-        let mut cargo = cargo();
-        cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
-        cargo.args(["test", "--quiet", "--locked", "--workspace", "--test", "program", "--no-run"]);
-        run(cargo.args(["--profile", profile]))?;
-        Ok(folder.to_owned())
-    };
-    BUILT.get_or_init(build).clone().map(|folder| folder.join(program))
+    let tests = std::env::current_exe().map_err(|e| e.to_string())?;
+    let folder = tests.ancestors().nth(2).ok_or("the tests are not in a target folder")?;
+    let path = folder.join(program);
+    if !path.is_file() {
+        return Err(format!("{} is missing; run ./scripts/test, or cargo test --workspace", path.display()));
+    }
+    Ok(path)
 }
 
 /// Runs `command` to its end and returns its output. An error contains the last lines of the output.

@@ -6,8 +6,9 @@ use super::peers::Peer;
 use super::{Result, message, until};
 
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn errors_name_the_real_cause() -> Result {
-    super::inside("causes::errors_name_the_real_cause", ("prosody", "prosody"), story)
+    super::inside("causes::errors_name_the_real_cause", "prosody", story)
 }
 
 fn story(bench: &Bench) -> Result {

@@ -7,7 +7,7 @@ use super::{Result, message, until};
 use std::env;
 use std::ffi::OsString;
 use std::path::Path;
-use stentor_cluster_tests::install::CLIENTS;
+use stentor_cluster_tests::clients;
 use stentor_testkit::client::Client;
 use stentor_testkit::process::{Process, bound_to_us};
 
@@ -15,26 +15,18 @@ use stentor_testkit::process::{Process, bound_to_us};
 const PYTHON: &str = "STENTOR_FEDERATION_PYTHON";
 
 #[test]
+#[ignore = "needs Prosody, slixmpp, namespaces"]
 fn users_of_both_servers_chat_with_a_component() -> Result {
-    // slixmpp must be installed outside the isolated network.
     if env::var_os(super::INSIDE).is_none() {
-        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-        let slixmpp = CLIENTS.iter().find(|client| client.name == "slixmpp").ok_or("no slixmpp")?;
-        let python = match slixmpp.install(target) {
-            Ok(program) => program.into_iter().next().ok_or("no Python")?,
-            Err(reason) => {
-                println!("skipped: {reason:?}");
-                return Ok(());
-            }
-        };
+        let python = clients::slixmpp_python()?;
         return super::inside_with(
             "components::users_of_both_servers_chat_with_a_component",
-            ("prosody", "prosody"),
+            "prosody",
             &[(PYTHON, python.into())],
             story,
         );
     }
-    super::inside("", ("", ""), story)
+    super::inside("", "", story)
 }
 
 fn component() -> Result<Process> {

@@ -6,18 +6,16 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::Stdio;
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::process::{Process, bound_to_us};
+use stentor_testkit::tools::require;
 
 const IRC: &str = "127.0.0.20";
 
 #[test]
+#[ignore = "needs biboumi, ngIRCd, namespaces"]
 fn users_chat_on_irc_through_a_bridge() -> Result {
-    if let Err(reason) = debian_package("biboumi", "biboumi") {
-        println!("skipped: {reason}");
-        return Ok(());
-    }
-    super::inside("irc::users_chat_on_irc_through_a_bridge", ("ngircd", "ngircd"), story)
+    require("biboumi")?;
+    super::inside("irc::users_chat_on_irc_through_a_bridge", "ngircd", story)
 }
 
 /// A person with a plain IRC client.

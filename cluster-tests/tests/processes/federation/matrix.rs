@@ -12,7 +12,7 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
-use stentor_cluster_tests::install;
+use stentor_cluster_tests::clients;
 use stentor_testkit::client::Client;
 use stentor_testkit::process::{Process, bound_to_us, run};
 
@@ -21,27 +21,18 @@ const PROGRAMS: &str = "STENTOR_FEDERATION_MATRIX";
 const SYNAPSE: (&str, u16) = ("127.0.0.30", 8008);
 
 #[test]
+#[ignore = "needs Prosody, matridge, namespaces"]
 fn users_talk_on_matrix_by_a_bridge() -> Result {
-    // The programs are downloaded outside the test network, because there is no internet inside.
     if env::var_os(super::INSIDE).is_none() {
-        let target = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-        let begun = Instant::now();
-        let programs = match install::matridge(target) {
-            Ok(programs) => programs,
-            Err(reason) => {
-                println!("skipped: {reason:?}");
-                return Ok(());
-            }
-        };
-        println!("installed within {} s", begun.elapsed().as_secs());
+        let programs = clients::matridge()?;
         return super::inside_with(
             "matrix::users_talk_on_matrix_by_a_bridge",
-            ("prosody", "prosody"),
+            "prosody",
             &[(PROGRAMS, programs.into())],
             story,
         );
     }
-    super::inside("", ("", ""), story)
+    super::inside("", "", story)
 }
 
 fn program(name: &str) -> Result<PathBuf> {

@@ -18,9 +18,9 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use stentor_testkit::client::Client;
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::element::Element;
 use stentor_testkit::process::{bound_to_us, built, run};
+use stentor_testkit::tools::require;
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -32,8 +32,9 @@ const DEADLINE: Duration = Duration::from_secs(120);
 const TUNE: &str = "http://jabber.org/protocol/tune";
 
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn users_chat_with_prosody_users() -> Result {
-    inside("users_chat_with_prosody_users", ("prosody", "prosody"), |bench| {
+    inside("users_chat_with_prosody_users", "prosody", |bench| {
         // The second Prosody does not support XEP-0198. This server sends pings to it instead.
         let peers = [true, false].map(|is_managed| Peer::Prosody { is_managed });
         story(bench, peers, Proof::Certificate, "certificate")
@@ -41,8 +42,9 @@ fn users_chat_with_prosody_users() -> Result {
 }
 
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn servers_authenticate_by_dialback() -> Result {
-    inside("servers_authenticate_by_dialback", ("prosody", "prosody"), |bench| {
+    inside("servers_authenticate_by_dialback", "prosody", |bench| {
         story(bench, [true, false].map(|is_managed| Peer::Prosody { is_managed }), Proof::Dialback, "DNS")
     })
 }
@@ -51,8 +53,9 @@ fn servers_authenticate_by_dialback() -> Result {
 /// Prosody returns messages to their senders if this server is killed before it acknowledges them, though they have
 /// arrived.
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn one_connection_with_prosody_serves_both_directions() -> Result {
-    inside("one_connection_with_prosody_serves_both_directions", ("prosody", "prosody"), |bench| {
+    inside("one_connection_with_prosody_serves_both_directions", "prosody", |bench| {
         story(
             bench,
             [true, false].map(|is_managed| Peer::BothWays { is_managed }),
@@ -63,27 +66,29 @@ fn one_connection_with_prosody_serves_both_directions() -> Result {
 }
 
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn both_directions_begin_with_dialback() -> Result {
-    inside("both_directions_begin_with_dialback", ("prosody", "prosody"), |bench| {
+    inside("both_directions_begin_with_dialback", "prosody", |bench| {
         story(bench, [true, false].map(|is_managed| Peer::BothWays { is_managed }), Proof::Dialback, "DNS")
     })
 }
 
 #[test]
+#[ignore = "needs ejabberd, namespaces"]
 fn users_chat_with_ejabberd_users() -> Result {
-    inside("users_chat_with_ejabberd_users", ("ejabberdctl", "ejabberd"), |bench| {
+    inside("users_chat_with_ejabberd_users", "ejabberdctl", |bench| {
         story(bench, [Peer::Ejabberd; 2], Proof::Certificate, "certificate")
     })
 }
 
-fn inside(name: &str, server: (&str, &str), test: fn(&Bench) -> Result) -> Result {
+fn inside(name: &str, server: &str, test: fn(&Bench) -> Result) -> Result {
     inside_with(name, server, &[], test)
 }
 
 /// Runs a test in an isolated network. The test starts its own program again there, with these variables.
 fn inside_with(
     name: &str,
-    (program, package): (&str, &str),
+    server: &str,
     variables: &[(&str, OsString)],
     test: fn(&Bench) -> Result,
 ) -> Result {
@@ -93,19 +98,16 @@ fn inside_with(
     }
     let network = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
     let tried = run(Command::new("unshare").args(network).arg("true"));
-    let tools = [(program, package), ("dnsmasq", "dnsmasq-base"), ("ip", "iproute2")];
-    let missing = tools.iter().find_map(|(program, package)| debian_package(program, package).err());
     if let Err(reason) = tried {
         println!("not applicable: this machine allows no namespaces: {reason}");
         return Ok(());
     }
-    if let Some(reason) = missing {
-        println!("skipped: {reason}");
-        return Ok(());
+    for program in [server, "dnsmasq", "ip"] {
+        require(program)?;
     }
     let mut inside = bound_to_us("unshare");
     inside.args(network).arg(env::current_exe().map_err(|e| e.to_string())?);
-    inside.args(["--exact", &format!("federation::{name}"), "--nocapture"]);
+    inside.args(["--exact", &format!("federation::{name}"), "--ignored", "--nocapture"]);
     inside.envs(variables.iter().cloned());
     let ended = inside.env(INSIDE, built("stentor")?).output().map_err(|e| e.to_string())?;
     let printed = String::from_utf8_lossy(&ended.stdout);

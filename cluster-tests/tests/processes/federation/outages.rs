@@ -6,9 +6,10 @@ use super::{Result, message, they_subscribe, until};
 use stentor_testkit::client::Client;
 
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn one_refused_message_and_an_outage_do_no_harm() -> Result {
     let name = "outages::one_refused_message_and_an_outage_do_no_harm";
-    super::inside(name, ("prosody", "prosody"), story)
+    super::inside(name, "prosody", story)
 }
 
 fn story(bench: &Bench) -> Result {

@@ -6,8 +6,9 @@ use super::{Result, inside, until};
 use stentor_testkit::client::Client;
 
 #[test]
+#[ignore = "needs Prosody, namespaces"]
 fn rooms_survive_the_crash_of_one_server() -> Result {
-    inside("rooms::rooms_survive_the_crash_of_one_server", ("prosody", "prosody"), meet)
+    inside("rooms::rooms_survive_the_crash_of_one_server", "prosody", meet)
 }
 
 fn meet(bench: &Bench) -> Result {

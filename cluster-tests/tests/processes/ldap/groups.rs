@@ -24,6 +24,7 @@ fn expect_contacts(juliet: &mut Client, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn nested_groups_become_contacts() {
     // The inner group is outside the base, and contains the outer one again.
     let (outer, inner) = ("cn=House Capulet,ou=groups,dc=test", "cn=Servants,dc=test");
@@ -32,7 +33,7 @@ fn nested_groups_become_contacts() {
         group(outer, &[&dn("juliet"), "CN=DEAR  TYBALT, ou=People,dc=test", inner, &dn("nobody")]),
         group(inner, &[&dn("nurse"), outer]),
     ];
-    let Some(slapd) = Slapd::start("", &entries.concat()) else { return };
+    let slapd = Slapd::start("", &entries.concat());
     let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
     let mut juliet = log_in(&server, "juliet", PASSWORD).unwrap();
     expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet", "tybalt/Dear tybalt/House Capulet"]);
@@ -58,6 +59,7 @@ fn nested_groups_become_contacts() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn posix_groups_have_their_primary_members() {
     let account = |(name, group)| {
         person_with(
@@ -67,7 +69,7 @@ fn posix_groups_have_their_primary_members() {
     };
     let staff = "dn: cn=staff,ou=groups,dc=test\nobjectClass: posixGroup\ncn: staff\ngidNumber: 7\nmemberUid: Juliet\n\n";
     let people = [("juliet", 1), ("nurse", 7), ("romeo", 1)].map(account).concat();
-    let Some(slapd) = Slapd::start("", &(people + staff)) else { return };
+    let slapd = Slapd::start("", &(people + staff));
     let server =
         start(&settings(&slapd, NO_ROUNDS, "preset = 'posixGroup'\ngroup_base = 'ou=groups,dc=test'"));
     expect_contacts(&mut log_in(&server, "juliet", PASSWORD).unwrap(), &["nurse/Dear nurse/staff"]);
@@ -82,10 +84,11 @@ fn expect_room(server: &Stentor, id: &str, name: &str) {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn room_follows_the_entry_not_its_name() {
     let of = |name: &str, member: &str| group(&format!("cn={name},ou=groups,dc=test"), &[&dn(member)]);
     let entries = ["juliet", "nurse", "romeo"].map(person).concat() + &of("Sales", "juliet");
-    let Some(slapd) = Slapd::start("", &entries) else { return };
+    let slapd = Slapd::start("", &entries);
     let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
     let moves = |from: &str, name: &str, parent: &str| {
         slapd.change(&format!(

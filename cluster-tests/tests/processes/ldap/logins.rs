@@ -4,11 +4,12 @@ use super::slapd::{Slapd, person, person_with};
 use super::*;
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn only_the_right_password_logs_in() {
     let twin = person("twin").replace("Dear", "Other");
     let locked = person_with("tybalt", "pwdAccountLockedTime: 000001010000Z\n");
     let people = [person("Juliet"), person("(x)"), person("o'brien"), person("twin"), twin, locked];
-    let Some(slapd) = Slapd::start("", &people.concat()) else { return };
+    let slapd = Slapd::start("", &people.concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     for (name, password, expected) in [
         ("juliet", PASSWORD, "success"),
@@ -37,9 +38,10 @@ fn only_the_right_password_logs_in() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn wrong_settings_are_never_a_wrong_password() {
-    let Some(slapd) = Slapd::start("security tls=1\n", &person("juliet")) else { return };
-    let other = Slapd::start("", &person("juliet")).unwrap();
+    let slapd = Slapd::start("security tls=1\n", &person("juliet"));
+    let other = Slapd::start("", &person("juliet"));
     let (plain, port) = (slapd.plain, slapd.secure.port());
     for (ldap, expected) in [
         (format!("servers = ['ldap://{plain}']\nstarttls = 'always'"), None),
@@ -60,10 +62,11 @@ fn wrong_settings_are_never_a_wrong_password() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn logins_pass_stopped_and_hanging_servers() {
     let people = person("juliet") + &person("romeo");
-    let Some(mut first) = Slapd::start("", &people) else { return };
-    let mut second = Slapd::start("", &people).unwrap();
+    let mut first = Slapd::start("", &people);
+    let mut second = Slapd::start("", &people);
     // These two are no replicas, so their entries have different ids.
     let ldap = format!("servers = ['ldap://{}', 'ldap://{}']\nid_attribute = ''", first.plain, second.plain);
     let server = start(&settings(&first, &format!("{NO_ROUNDS}\ntimeout_seconds = 5"), &ldap));

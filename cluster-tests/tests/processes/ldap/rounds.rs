@@ -6,9 +6,10 @@ use super::slapd::{Slapd, delete, dn, lock, person, person_with};
 use super::*;
 
 #[test]
+#[ignore = "needs PostgreSQL, OpenLDAP"]
 fn cluster_follows_the_directory_through_a_crash() {
-    let Some(slapd) = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat()) else { return };
-    let Some(mut cluster) = server::cluster(&["a", "b"]).unwrap() else { return };
+    let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat());
+    let mut cluster = server::cluster(&["a", "b"]).unwrap();
     for member in ["a", "b"] {
         cluster.launch(member, &settings(&slapd, "recheck_seconds = 1", "")).unwrap();
     }
@@ -49,12 +50,13 @@ fn cluster_follows_the_directory_through_a_crash() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn doubtful_listings_disable_nobody() {
     let each = |numbers: std::ops::Range<u32>, ldif: fn(&str) -> String| -> String {
         numbers.map(|number| ldif(&format!("p{number:03}"))).collect()
     };
     let remove = |name: &str| delete(&dn(name));
-    let Some(slapd) = Slapd::start("", &each(0..30, person)) else { return };
+    let slapd = Slapd::start("", &each(0..30, person));
     let server = start(&settings(&slapd, NO_ROUNDS, "bind_dn = 'cn=limited,dc=test'"));
     let accounts = |server: &Stentor| {
         let list = ask(server, "user list").unwrap();
@@ -88,8 +90,9 @@ fn doubtful_listings_disable_nobody() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn operators_ban_outlasts_the_directory() {
-    let Some(slapd) = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat()) else { return };
+    let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     ask(&server, "user disable romeo@DOMAIN").unwrap();
     slapd.change(&["juliet", "romeo", "tybalt"].map(|name| lock(name, true)).concat());
@@ -105,8 +108,9 @@ fn operators_ban_outlasts_the_directory() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn reused_name_opens_no_old_account() {
-    let Some(slapd) = Slapd::start("", &["juliet", "romeo"].map(person).concat()) else { return };
+    let slapd = Slapd::start("", &["juliet", "romeo"].map(person).concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     let mut romeo = log_in(&server, "romeo", PASSWORD).unwrap();
     slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &person(name)).concat());
@@ -132,10 +136,11 @@ fn reused_name_opens_no_old_account() {
 }
 
 #[test]
+#[ignore = "needs OpenLDAP"]
 fn stored_domains_share_a_directory() {
     let people = [("juliet", "JC@s.example"), ("romeo", "rm@t.example")];
     let people = people.map(|(name, mail)| person_with(name, &format!("mail: {mail}\n")));
-    let Some(slapd) = Slapd::start("", &people.concat()) else { return };
+    let slapd = Slapd::start("", &people.concat());
     let settings =
         settings(&slapd, "recheck_seconds = 1", "name_attribute = 'mail'\nname_suffix = '@{domain}'");
     let server =

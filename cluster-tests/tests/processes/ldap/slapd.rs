@@ -4,10 +4,10 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use std::fs::{self, File, Permissions};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
 use stentor_testkit::process::{Process, bound_to_us, free_address, run, run_with_input};
+use stentor_testkit::tools::require;
 use tempfile::TempDir;
 
 use super::{DEADLINE, PASSWORD};
@@ -42,14 +42,10 @@ pub(super) struct Slapd {
 }
 
 impl Slapd {
-    /// A directory with these entries below `ou=people` and `ou=groups`. `None` if slapd cannot be installed.
-    pub(super) fn start(more_settings: &str, entries: &str) -> Option<Self> {
-        static INSTALLED: OnceLock<Result<String, String>> = OnceLock::new();
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/lib/slapd.sh");
-        if let Err(reason) = INSTALLED.get_or_init(|| run(&mut Command::new(script))) {
-            println!("skipped: {reason}");
-            return None;
-        }
+    /// A directory with these entries below `ou=people` and `ou=groups`.
+    pub(super) fn start(more_settings: &str, entries: &str) -> Self {
+        require("slapd").unwrap();
+        require("ldapmodify").unwrap();
         let [plain, secure] = [(); 2].map(|()| free_address().unwrap());
         let mut slapd = Self { plain, secure, process: None, folder: TempDir::new().unwrap() };
         let (authority, certificate, key) = certificates();
@@ -77,7 +73,7 @@ impl Slapd {
         run(slapadd.args(["-q", "-f", "slapd.conf", "-l", "entries.ldif"]).current_dir(&slapd.folder))
             .unwrap();
         slapd.run();
-        Some(slapd)
+        slapd
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {

@@ -22,8 +22,9 @@ const PLAYS: &[fn(&mut Scene<'_>) -> Result] =
     &[roster::play, subscriptions::play, presence::play, delivery::play];
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn rfc_6121_holds_between_members() -> Result {
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = server::cluster(&MEMBERS)?;
     cluster.restore(&accounts::backup(ACCOUNTS, 1)?)?;
     cluster.start(&MEMBERS)?;
     let mut accounts = Accounts::of(&cluster, ACCOUNTS)?;

@@ -9,6 +9,7 @@ use stentor_testkit::server::{Mechanisms, Server, Stentor, Tls};
 const GAJIM: &str = "gajim";
 
 #[test]
+#[ignore = "needs slixmpp, xmpp.js, Profanity, Gajim, namespaces"]
 fn desktop_client_talks_and_reads_missed_messages() -> Result {
     let _alone = alone();
     // The bookmark is stored by a client that only supports PLAIN.
@@ -24,26 +25,13 @@ fn play(server: &Stentor) -> Result {
     let [first, second, third] = PEOPLE;
     let mut people = Vec::new();
     for nick in PEOPLE {
-        match Person::log_in(nick, server)? {
-            Ok(mut person) => {
-                person.joins()?;
-                people.push(person);
-            }
-            Err(reason) => {
-                println!("skipped: {reason}");
-                return Ok(());
-            }
-        }
+        let mut person = Person::log_in(nick, server)?;
+        person.joins()?;
+        people.push(person);
     }
     talk(&mut people, first, "who else will come?")?;
 
-    let program = match Person::install(GAJIM)? {
-        Ok(program) => program,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            return Ok(());
-        }
-    };
+    let program = stentor_cluster_tests::clients::program(GAJIM)?;
     let password = Person::register(GAJIM, server)?;
     bookmark(server, GAJIM, &password)?;
     let mut gajim = Person::start(GAJIM, &program, &password, server)?;

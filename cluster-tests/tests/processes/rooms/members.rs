@@ -173,9 +173,10 @@ fn are_in(cluster: &Cluster, people: &[Person], room: &str) -> Result {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn room_and_occupants_survive_killed_members() -> Result {
     let _alone = alone();
-    let Some(mut cluster) = cluster(&MEMBERS)? else { return Ok(()) };
+    let mut cluster = cluster(&MEMBERS)?;
     let told = play(&mut cluster);
     if told.is_err() {
         MEMBERS.iter().for_each(|name| println!("--- log of {name}:\n{}", cluster.log_of(name)));

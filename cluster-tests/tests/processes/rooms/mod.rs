@@ -7,9 +7,8 @@ mod members;
 
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
-use std::path::Path;
+use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::{Driver, Login, Program};
-use stentor_cluster_tests::install::{CLIENTS, Missing};
 use stentor_testkit::process;
 use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
 
@@ -32,24 +31,11 @@ struct Person {
 }
 
 impl Person {
-    /// Creates the account, and logs in. The inner error is the reason why the client cannot be installed here.
-    fn log_in(nick: &'static str, server: &dyn Server) -> Result<std::result::Result<Self, String>> {
-        let program = match Self::install(nick)? {
-            Ok(program) => program,
-            Err(reason) => return Ok(Err(reason)),
-        };
+    /// Creates the account, and logs in.
+    fn log_in(nick: &'static str, server: &dyn Server) -> Result<Self> {
+        let program = clients::program(nick)?;
         let password = Self::register(nick, server)?;
-        Self::start(nick, &program, &password, server).map(Ok)
-    }
-
-    fn install(nick: &str) -> Result<std::result::Result<Program, String>> {
-        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
-        let client = CLIENTS.iter().find(|client| client.name == nick).ok_or("no such client")?;
-        match client.install(target) {
-            Ok(program) => Ok(Ok(program)),
-            Err(Missing::Absent(reason)) => Ok(Err(format!("{nick}: {reason}"))),
-            Err(Missing::Broken(reason)) => Err(reason),
-        }
+        Self::start(nick, &program, &password, server)
     }
 
     /// Creates the account. Returns its password.
@@ -102,18 +88,13 @@ fn room() -> String {
 }
 
 #[test]
+#[ignore = "needs slixmpp, xmpp.js, Profanity"]
 fn three_clients_talk_and_read_missed_messages() -> Result {
     let _alone = alone();
     let mut server = server::start("stentor", Mechanisms::ScramOnly)?;
     let mut there = Vec::new();
     for nick in PEOPLE {
-        match Person::log_in(nick, server.as_ref())? {
-            Ok(person) => there.push(person),
-            Err(reason) => {
-                println!("skipped: {reason}");
-                return Ok(());
-            }
-        }
+        there.push(Person::log_in(nick, server.as_ref())?);
     }
     let told = play(&mut there, server.as_mut());
     if told.is_err() {

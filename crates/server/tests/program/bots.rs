@@ -6,10 +6,10 @@ use std::process::Command;
 
 use stentor_testkit::checked::{Server, address};
 use stentor_testkit::client::{Client, TlsSetup, ask, connect, header};
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::process::run_with_input;
 use stentor_testkit::program::{Instance, initialised, run, stentor};
 use stentor_testkit::scram::Binding;
+use stentor_testkit::tools::require;
 
 const ANY_PORT: &str = "['127.0.0.1:0']";
 const HERE: [u8; 4] = [127, 0, 0, 1];
@@ -44,10 +44,9 @@ fn log_in(client: &mut Client, name: &str) {
 }
 
 #[test]
+#[ignore = "needs sendxmpp"]
 fn sendxmpp_delivers_with_the_settings_of_init() {
-    if let Err(reason) = debian_package("sendxmpp", "sendxmpp") {
-        return println!("skipped: {reason}");
-    }
+    require("sendxmpp").expect("it is installed");
     let folder = initialised();
     let (_server, port) = serve(folder.path(), &[("STENTOR__LISTEN__C2S", ANY_PORT)]);
     let mut juliet = starttls(port);

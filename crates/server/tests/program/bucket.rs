@@ -7,8 +7,9 @@ use crate::s3::S3;
 use stentor_testkit::program::{Instance, initialised, stentor};
 
 #[test]
+#[ignore = "needs Garage"]
 fn unusable_bucket_is_reported() {
-    let Some(s3) = S3::start() else { return };
+    let s3 = S3::start();
     let folder = initialised();
     let folder = folder.path();
     let key = &s3.bucket.key;

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::tools::require;
 
 /// The command under `strace`, which appends each sync with its path to the file `synced`.
 fn traced(folder: &Path, arguments: &[&str]) -> Command {
@@ -17,10 +17,9 @@ fn traced(folder: &Path, arguments: &[&str]) -> Command {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn each_new_name_is_synced() {
-    if let Err(reason) = debian_package("strace", "strace") {
-        return println!("skipped: {reason}");
-    }
+    require("strace").expect("it is installed");
     let folder = tempfile::tempdir().unwrap();
     let folder = &folder.path().canonicalize().unwrap();
     let check = |step: &str, parents: &[&str]| {

@@ -254,11 +254,12 @@ fn pass_through(server: &Server, source: &Path) -> PathBuf {
 }
 
 #[test]
+#[ignore = "needs Garage"]
 fn export_import_and_export_give_the_same() {
     let one = Server::start(&WEB);
     let first = pass_through(&one, &prosody(&one, 120));
     // The second server has its files in a bucket.
-    let Some(s3) = S3::start() else { return };
+    let s3 = S3::start();
     let bucket = [
         ("STENTOR__S3__BUCKET", &*s3.bucket.name),
         ("STENTOR__S3__ENDPOINT", &s3.bucket.endpoint),

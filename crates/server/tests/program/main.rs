@@ -251,7 +251,9 @@ fn server_starts_again_after_a_kill() {
 /// Runs at a terminal that `script` creates. The question ends without Enter, and the terminal shows typed text
 /// again.
 #[test]
+#[ignore = "needs script"]
 fn ctrl_c_cancels_the_password_prompt() {
+    stentor_testkit::tools::require("script").unwrap();
     let folder = initialised();
     let folder = folder.path();
     let server = Instance::start(folder);
@@ -259,11 +261,7 @@ fn ctrl_c_cancels_the_password_prompt() {
     let line = format!("{program} user add juliet@example.org; echo ended $?; stty -a");
     let mut terminal = Command::new("script");
     terminal.args(["--quiet", "--echo", "always", "--command", &line, "/dev/null"]).current_dir(folder);
-    let terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-    let Ok(mut terminal) = terminal else {
-        println!("skipped: there is no script, of util-linux");
-        return;
-    };
+    let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
     let mut typed = terminal.stdin.take().expect("it is piped");
     let mut shown = terminal.stdout.take().expect("it is piped");
     let mut text = String::new();
@@ -287,7 +285,9 @@ fn ctrl_c_cancels_the_password_prompt() {
 
 /// `script` makes the terminal. With `exec`, the command leads its process group, as one that a person types does.
 #[test]
+#[ignore = "needs script"]
 fn typed_command_asks_before_it_deletes() {
+    stentor_testkit::tools::require("script").unwrap();
     let folder = initialised();
     let folder = folder.path();
     let server = Instance::start(folder);
@@ -303,9 +303,7 @@ fn typed_command_asks_before_it_deletes() {
         let line = line.replace("PROGRAM", &program).replace("JID", "juliet@example.org");
         let mut terminal = Command::new("script");
         terminal.args(["--quiet", "--command", &line, "/dev/null"]).current_dir(folder);
-        let Ok(mut terminal) = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn() else {
-            return println!("skipped: there is no script, of util-linux");
-        };
+        let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let mut typed = terminal.stdin.take().expect("it is piped");
         typed.write_all(answer.as_bytes()).expect("typed");
         let shown = String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("UTF-8");

@@ -88,8 +88,9 @@ fn member_waiting_for_the_store_can_stop() {
 
 /// The member ends whatever the state of its database. A second signal ends it at once.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn member_stops_without_its_database() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = with_certificates();
     let mut settings = MEMBER.to_vec();
     settings.push(("STENTOR__CONTROL__DRAIN_SECONDS", "1"));
@@ -105,8 +106,9 @@ fn member_stops_without_its_database() {
 
 /// The accounts stay when a single server becomes a member of a cluster, and when it becomes a single server again.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn accounts_survive_joining_and_leaving_a_cluster() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = with_certificates();
     let folder = folder.path();
     let accounts = |expected: &[&str]| {
@@ -132,8 +134,9 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
 
 /// The first server has to stop, and a new start explains why.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn single_server_stops_when_a_member_joins() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let (one, other) = (initialised(), with_certificates());
     let mut first = Instance::of(&mut on(&postgres, one.path(), &["serve"], &[]));
     first.wait_for("ready");
@@ -156,8 +159,9 @@ fn single_server_stops_when_a_member_joins() {
 /// A stand-by takes over, and lacks the last account. The server restarts by itself, and continues with the data that is
 /// there.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn single_server_continues_on_a_promoted_standby() {
-    let Some(first) = Database::postgres() else { return };
+    let first = Database::postgres();
     let second = first.standby().expect("the first one runs too");
     let folder = initialised();
     let folder = folder.path();
@@ -185,8 +189,9 @@ fn single_server_continues_on_a_promoted_standby() {
 
 /// A machine without a server only reads the database, so the running server must stay connected.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_backup_from_elsewhere_shuts_nobody_out() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let (one, other) = (initialised(), initialised());
     let mut server = Instance::of(&mut on(&postgres, one.path(), &["serve"], &[]));
     server.wait_for("ready");
@@ -200,8 +205,9 @@ fn a_backup_from_elsewhere_shuts_nobody_out() {
 
 /// The store has the accounts of another cluster, even while none of its members runs.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn store_of_another_cluster_is_refused() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = with_certificates();
     let serves = |settings: &[(&str, &str)]| {
         let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], settings));
@@ -227,8 +233,9 @@ fn store_of_another_cluster_is_refused() {
 
 /// Quotes and blanks around the password may be a decoration, or belong to it.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn both_readings_of_the_password_file_work() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = initialised();
     let settings = postgres.settings(folder.path());
     let file = folder.path().join("password");
@@ -247,8 +254,9 @@ fn both_readings_of_the_password_file_work() {
 
 /// The database of the tests allows 60 connections, of which 3 are for its administrators.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn too_few_connections_are_reported() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = with_certificates();
     let run_with = |arguments: &[&str], readers, name| {
         let more = [("STENTOR__STORE__READERS", readers), ("STENTOR__CLUSTER__NAME", name)];
@@ -279,8 +287,9 @@ fn too_few_connections_are_reported() {
 
 /// As in a failover, no host accepts writes for longer than a lease. Each connection tries again many times.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn outage_logs_three_lines() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = with_certificates();
     let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
     server.wait_for("ready");
@@ -306,8 +315,9 @@ fn outage_logs_three_lines() {
 
 /// The warnings change no exit code, and the server starts.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn database_that_could_lose_writes_is_reported() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let folder = initialised();
     let warnings = |arguments: &[&str], more: &[(&str, &str)]| {
         let checked = on(&postgres, folder.path(), arguments, more).output().expect("it runs");

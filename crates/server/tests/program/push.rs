@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 use crate::chores::prints;
 use stentor_testkit::checked::{Server, address, wait_for};
 use stentor_testkit::client::{Client, DEADLINE, ask};
-use stentor_testkit::debian::debian_package;
 use stentor_testkit::mock_service::MockService;
 use stentor_testkit::process::until;
+use stentor_testkit::tools::require;
 
 const JULIET: &str = "juliet@example.org";
 const PUSH_TEST: &str = "push test juliet@example.org";
 
 fn key(algorithm: &str) -> String {
-    debian_package("openssl", "openssl").unwrap();
+    require("openssl").unwrap();
     let key = Command::new("openssl").args(["genpkey", "-algorithm"]).args(algorithm.split(' ')).output();
     String::from_utf8(key.unwrap().stdout).unwrap()
 }
@@ -80,6 +80,7 @@ fn romeo_writes(server: &Server, text: &str) {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn message_is_shown_and_fits() {
     let (server, google) = with_fcm();
     answers(&google, 200, "");
@@ -94,6 +95,7 @@ fn message_is_shown_and_fits() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn notification_is_repeated_after_a_kill() {
     let (server, google) = with_fcm();
     answers(&google, 503, "UNAVAILABLE");
@@ -114,6 +116,7 @@ fn notification_is_repeated_after_a_kill() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn only_an_unregistered_device_is_forgotten() {
     let (server, google) = with_fcm();
     for (status, code) in [(403, "SENDER_ID_MISMATCH"), (404, "NOT_FOUND"), (400, "INVALID_ARGUMENT")] {
@@ -132,6 +135,7 @@ fn only_an_unregistered_device_is_forgotten() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn web_push_calls_no_private_address_unless_allowed() {
     let (server, service) = (Server::start(&[]), MockService::start());
     service.always(201, "");

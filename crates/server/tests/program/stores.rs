@@ -68,8 +68,9 @@ fn full_disk_loses_no_acknowledged_message() {
 /// A backup of an embedded store is restored into the database of a cluster. The database refuses writes for a while.
 /// No message is acknowledged before it is stored, and clients notice nothing else.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn database_outage_loses_no_acknowledged_message() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let server = Server::start(&[]);
     let from = address("database");
     server.account("writer@example.org");

@@ -85,8 +85,9 @@ fn storm(server: &Server, accounts: std::ops::Range<usize>, meanwhile: impl FnOn
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn storm_is_admitted_with_few_statements() {
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let limits = [
         ("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "6"),
         ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5"),
@@ -145,12 +146,13 @@ fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn overload_slows_senders_and_drops_nobody() {
     const MESSAGES: usize = 56;
     /// Each message counts twice, for its size. A turn hands over one read, which has four of them.
     const ACCEPTED_MAX: usize = BACKLOG_MAX / 2 + 2 * 4 * STANZA_TURNS;
     const _: () = assert!(ACCEPTED_MAX < (ACCOUNTS - 2) * MESSAGES);
-    let Some(postgres) = Database::postgres() else { return };
+    let postgres = Database::postgres();
     let limits = [("STENTOR__LIMITS__IDLE_SECONDS", "5"), ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "3")];
     let server = member(&postgres, &limits);
     let accepted = || figure(&server, "stentor_stanzas_received_total{kind=\"message\"}");

@@ -17,6 +17,8 @@ pub(crate) const ROWS: &[Row] = &[
     ("S010 what is refused is not sent on", refused),
 ];
 
+/// The parser that runs in this process. The others are compared with it.
+const REFERENCE_PARSER: &str = "roxmltree";
 const STANZAS: u64 = 400;
 const REFUSED: usize = 25;
 
@@ -73,9 +75,27 @@ fn content(document: &Document<'_>, id: &str) -> Vec<Said> {
     said
 }
 
+/// The rows compare with roxmltree alone. This test adds the parsers of common clients.
+#[test]
+#[ignore = "needs Java, lxml"]
+fn s010_parsers_of_clients_read_the_same() {
+    let server = Server::start(&[]);
+    check_forwarded(&server, &PARSERS);
+    check_refused(&server, &PARSERS);
+}
+
 fn sent_on(server: &Server) {
+    check_forwarded(server, &[REFERENCE_PARSER]);
+}
+
+fn refused(server: &Server) {
+    check_refused(server, &[]);
+}
+
+/// Checks that each of these parsers reads from the server what a client has sent.
+fn check_forwarded(server: &Server, parsers: &[&str]) {
     server.account("s010@example.org");
-    for parser in PARSERS {
+    for parser in parsers {
         let (mut client, mut received) = bound(server, "s010");
         let mut sent = Vec::new();
         for seed in 0..STANZAS {
@@ -109,7 +129,9 @@ fn sent_on(server: &Server) {
         client.send("<iq type='get' id='last'><ping xmlns='urn:xmpp:ping'/></iq>");
         received += &client.until("id='last'");
         received += &end(&mut client);
-        agree(parser, &received);
+        if *parser != REFERENCE_PARSER {
+            agree(parser, &received);
+        }
 
         let document = Document::parse(&received).unwrap();
         for (id, text) in &sent {
@@ -125,14 +147,11 @@ fn sent_on(server: &Server) {
 /// Checks that this parser reads the stream in the same way as roxmltree.
 fn agree(parser: &str, received: &str) {
     let expected = line_of(&roxmltree(received).unwrap_or_else(|| panic!("not well-formed: {received}")));
-    match read(parser, &[received.to_owned()]) {
-        Ok(lines) => assert_eq!(lines, [expected], "{parser} reads {received}"),
-        Err(why) => println!("skipped: {parser}: {why}"),
-    }
+    assert_eq!(read(parser, &[received.to_owned()]), [expected], "{parser} reads {received}");
 }
 
 /// The end of a stream is well-formed too. It does not contain the text that caused the error.
-fn refused(server: &Server) {
+fn check_refused(server: &Server, parsers: &[&str]) {
     server.account("s010@example.org");
     let mut received = Vec::new();
     for seed in 0.. {
@@ -155,13 +174,12 @@ fn refused(server: &Server) {
             break;
         }
     }
-    for parser in PARSERS {
-        received.iter().for_each(|one| assert!(roxmltree(one).is_some(), "not well-formed: {one}"));
+    for one in &received {
+        assert!(roxmltree(one).is_some(), "not well-formed: {one}");
+    }
+    for parser in parsers {
         let expected: Vec<String> =
             received.iter().filter_map(|one| roxmltree(one)).map(|s| line_of(&s)).collect();
-        match read(parser, &received) {
-            Ok(lines) => assert_eq!(lines, expected, "{parser}"),
-            Err(why) => println!("skipped: {parser}: {why}"),
-        }
+        assert_eq!(read(parser, &received), expected, "{parser}");
     }
 }

@@ -119,15 +119,23 @@ fn token_works_while_passwords_are_barred() {
     assert!(by_token(&server, &token, PHONE, "HT-SHA-256-NONE").contains("<success"));
 }
 
-/// The backup is all that moves: to an empty data folder, to a database, and back.
 #[test]
 fn token_is_valid_after_a_restore() {
+    token_survives_restores(&[None]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn token_is_valid_after_a_move_to_a_database_and_back() {
+    let postgres = Database::postgres();
+    token_survives_restores(&[Some(&postgres), None]);
+}
+
+/// Restores a backup into each place in turn: a database, or an empty data folder. The backup is all that moves.
+fn token_survives_restores(places: &[Option<&Database>]) {
     let mut server = Server::start(&[]);
     server.account("s065@example.org");
     let token = by_password(&server, PASSWORD);
-    let postgres = Database::postgres();
-    let mut places = vec![None];
-    places.extend(postgres.iter().flat_map(|postgres| [Some(postgres), None]));
     let backup = server.folder().join("backup");
     for place in places {
         let written = server.command(&["backup", "-"]);

@@ -18,8 +18,9 @@ fn uploads() {
 
 /// The same with a bucket of an S3 server.
 #[test]
+#[ignore = "needs Garage"]
 fn uploads_to_a_bucket() {
-    let Some(s3) = S3::start() else { return };
+    let s3 = S3::start();
     let server = Server::start(&[
         ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
         ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),

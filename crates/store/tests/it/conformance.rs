@@ -44,18 +44,24 @@ fn suite() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn on_postgres() {
-    Server::shared().into_iter().for_each(|server| on(|| Database::postgres(server)));
+    let server = Server::shared();
+    on(|| Database::postgres(server));
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, PgBouncer"]
 fn through_a_connection_pool() {
-    Server::pool().iter().for_each(|server| on(|| Database::postgres(server)));
+    let pool = Server::pool();
+    on(|| Database::postgres(&pool));
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn on_mongodb() {
-    mongo::Server::shared().into_iter().for_each(|server| on(|| Database::mongodb(server)));
+    let server = mongo::Server::shared();
+    on(|| Database::mongodb(server));
 }
 
 fn on(empty: impl Fn() -> Database) {

@@ -1,5 +1,6 @@
-//! The engines that are databases, behind one interface. A contract test runs on each of [`Database::all`].
+//! The engines that are databases, behind one interface. Two macros run a test function on each engine.
 
+use crate::engines::Bench;
 use crate::{members, mongo, postgres};
 use std::time::Duration;
 use stentor_mongodb::{Mongo, MongoConfig};
@@ -8,6 +9,90 @@ use stentor_store::{Backend, Shared};
 
 /// Less than the minute for which MongoDB keeps the locks of a client that hangs.
 const PATIENCE: Duration = Duration::from_secs(40);
+
+/// Defines a test for each database. It calls `fn $test(kind: DatabaseKind)`.
+macro_rules! test_each_database {
+    ($test:ident) => {
+        mod $test {
+            use crate::databases::DatabaseKind;
+
+            #[test]
+            #[ignore = "needs PostgreSQL"]
+            fn postgres() {
+                super::$test(DatabaseKind::Postgres);
+            }
+
+            #[test]
+            #[ignore = "needs MongoDB; slow"]
+            fn mongodb() {
+                super::$test(DatabaseKind::MongoDb);
+            }
+        }
+    };
+}
+pub(crate) use test_each_database;
+
+/// Defines a test for the embedded engines, and one for each database. It calls `fn $test(engines: Engines)`.
+macro_rules! test_each_engine {
+    ($test:ident) => {
+        mod $test {
+            use crate::databases::{DatabaseKind, Engines};
+
+            #[test]
+            fn embedded() {
+                super::$test(Engines::Embedded);
+            }
+
+            #[test]
+            #[ignore = "needs PostgreSQL"]
+            fn postgres() {
+                super::$test(Engines::Database(DatabaseKind::Postgres));
+            }
+
+            #[test]
+            #[ignore = "needs MongoDB; slow"]
+            fn mongodb() {
+                super::$test(Engines::Database(DatabaseKind::MongoDb));
+            }
+        }
+    };
+}
+pub(crate) use test_each_engine;
+
+/// The database server that a test runs on.
+#[derive(Clone, Copy)]
+pub(crate) enum DatabaseKind {
+    Postgres,
+    MongoDb,
+}
+
+impl DatabaseKind {
+    /// Creates an empty store on the server that the tests of this process share.
+    pub(crate) fn create(self) -> Database {
+        match self {
+            Self::Postgres => Database::postgres(postgres::Server::shared()),
+            Self::MongoDb => Database::mongodb(mongo::Server::shared()),
+        }
+    }
+}
+
+/// The storage engines that a test runs on.
+#[derive(Clone, Copy)]
+pub(crate) enum Engines {
+    /// All engines that need no other program.
+    Embedded,
+    Database(DatabaseKind),
+}
+
+impl Engines {
+    /// Opens an empty store on each of the engines.
+    pub(crate) fn open(self) -> Vec<Bench> {
+        match self {
+            Self::Embedded => Bench::all(),
+            Self::Database(kind) => vec![Bench::on(kind.create())],
+        }
+    }
+}
 
 /// An empty store in a database.
 pub(crate) enum Database {
@@ -23,13 +108,6 @@ pub(crate) enum Handle {
 }
 
 impl Database {
-    /// One of each engine that is available. MongoDB repeats these tests only with `STENTOR_FULL=1`.
-    pub(crate) fn all() -> impl Iterator<Item = Self> {
-        let postgres = postgres::Server::shared().map(Self::postgres);
-        let mongo = std::env::var_os("STENTOR_FULL").and_then(|_| mongo::Server::shared());
-        postgres.into_iter().chain(mongo.into_iter().map(Self::mongodb))
-    }
-
     pub(crate) fn postgres(server: &postgres::Server) -> Self {
         Self::Postgres(server.config(), server.url.split(['@', '/']).nth(3).unwrap_or_default().to_owned())
     }
@@ -108,22 +186,20 @@ impl Handle {
     }
 }
 
-#[test]
-fn first_stored_secret_is_kept() {
-    for database in Database::all() {
-        for offered in 1..4 {
-            assert_eq!(database.open().secret([offered; 32]), [1; 32], "{}", database.name());
-        }
+fn first_stored_secret_is_kept(kind: DatabaseKind) {
+    let database = kind.create();
+    for offered in 1..4 {
+        assert_eq!(database.open().secret([offered; 32]), [1; 32], "{}", database.name());
     }
 }
+test_each_database!(first_stored_secret_is_kept);
 
-#[test]
-fn store_with_members_is_refused_to_another_cluster() {
-    for database in Database::all() {
-        let handle = database.open();
-        assert_eq!([handle.claim("first"), handle.claim("second")], [Ok(()), Ok(())]);
-        database.members().join("one");
-        assert_eq!(handle.claim("second"), Ok(()));
-        assert!(handle.claim("first").unwrap_err().contains("belongs to the cluster \"second\""));
-    }
+fn store_with_members_is_refused_to_another_cluster(kind: DatabaseKind) {
+    let database = kind.create();
+    let handle = database.open();
+    assert_eq!([handle.claim("first"), handle.claim("second")], [Ok(()), Ok(())]);
+    database.members().join("one");
+    assert_eq!(handle.claim("second"), Ok(()));
+    assert!(handle.claim("first").unwrap_err().contains("belongs to the cluster \"second\""));
 }
+test_each_database!(store_with_members_is_refused_to_another_cluster);

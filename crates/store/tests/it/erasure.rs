@@ -1,6 +1,6 @@
 //! An erased log disappears at once, and its entries are deleted in portions.
 
-use crate::databases::Database;
+use crate::databases::{Engines, test_each_engine};
 use crate::engines::*;
 use crate::members::{self, entry, romeo};
 use crate::owners::everywhere;
@@ -16,9 +16,11 @@ use stentor_store::{Backend, Engine, Having, Memory, OwnedRow, Store};
 const NURSE: Option<&str> = Some("nurse@example.org");
 
 /// The engines that have a sweeper.
-fn benches() -> Vec<Bench> {
-    let embedded = [Engine::Fjall, Engine::Sled].map(Bench::new);
-    embedded.into_iter().chain(Database::all().map(Bench::on)).collect()
+fn benches(engines: Engines) -> Vec<Bench> {
+    match engines {
+        Engines::Embedded => [Engine::Fjall, Engine::Sled].map(Bench::new).into(),
+        Engines::Database(_) => engines.open(),
+    }
 }
 
 fn entries(ids: impl Iterator<Item = u64>) -> Vec<Write> {
@@ -66,9 +68,8 @@ fn sweep(backend: &dyn Backend) -> Vec<usize> {
 }
 
 /// The commit deletes the same few entries at each size. The rest survives a restart, unseen.
-#[test]
-fn erased_log_is_hidden_and_deleted_in_portions() {
-    for mut bench in benches() {
+fn erased_log_is_hidden_and_deleted_in_portions(engines: Engines) {
+    for mut bench in benches(engines) {
         for portions in [1, 6] {
             let (mut model, size) =
                 (Memory::new(), (ERASED_AT_ONCE + portions * SWEPT_ENTRIES_MAX + 7) as u64);
@@ -87,19 +88,19 @@ fn erased_log_is_hidden_and_deleted_in_portions() {
         }
     }
 }
+test_each_engine!(erased_log_is_hidden_and_deleted_in_portions);
 
-#[test]
-fn short_log_needs_no_sweeper() {
-    for mut bench in benches() {
+fn short_log_needs_no_sweeper(engines: Engines) {
+    for mut bench in benches(engines) {
         bench.write(&romeo(), entries(1..=ERASED_AT_ONCE as u64));
         bench.write(&romeo(), vec![Write::Erase]);
         assert_eq!(sweep(bench.backend()), [0; 0], "{}", bench.name);
     }
 }
+test_each_engine!(short_log_needs_no_sweeper);
 
 /// A room that ends appends its undelivered mail again, with the old ids.
-#[test]
-fn new_entries_may_reuse_erased_ids() {
+fn new_entries_may_reuse_erased_ids(engines: Engines) {
     let id = || 1..400_u64;
     let change = prop_oneof![
         1 => Just(Write::Erase),
@@ -110,7 +111,7 @@ fn new_entries_may_reuse_erased_ids() {
         1 => id().prop_map(|id| Write::Trim { first: stentor_engine::LogId(id), last: stentor_engine::LogId(id + 50) }),
     ];
     let steps = vec(proptest::option::weighted(0.8, vec(change, 1..4)), 1..5);
-    for bench in benches() {
+    for bench in benches(engines) {
         let bench = std::cell::RefCell::new(bench);
         let config = ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() };
         let run = TestRunner::new(config).run(&steps, |steps| {
@@ -131,10 +132,10 @@ fn new_entries_may_reuse_erased_ids() {
         run.unwrap();
     }
 }
+test_each_engine!(new_entries_may_reuse_erased_ids);
 
-#[test]
-fn changing_an_erased_entry_does_not_revive_it() {
-    for mut bench in benches() {
+fn changing_an_erased_entry_does_not_revive_it(engines: Engines) {
+    for mut bench in benches(engines) {
         let mut model = Memory::new();
         write(&mut bench, &mut model, entries(1..200));
         write(&mut bench, &mut model, vec![Write::Erase]);
@@ -155,11 +156,11 @@ fn changing_an_erased_entry_does_not_revive_it() {
         }
     }
 }
+test_each_engine!(changing_an_erased_entry_does_not_revive_it);
 
 /// The entry is too old to be deleted by the erasure itself, so the sweeper must find its row by contact.
-#[test]
-fn entry_that_is_changed_beside_an_erasure_leaves_nothing() {
-    for mut bench in benches() {
+fn entry_that_is_changed_beside_an_erasure_leaves_nothing(engines: Engines) {
+    for mut bench in benches(engines) {
         let mut model = Memory::new();
         write(&mut bench, &mut model, entries(1..200));
         write(&mut bench, &mut model, vec![amend(9, "amended"), remove(8), Write::Erase]);
@@ -167,10 +168,12 @@ fn entry_that_is_changed_beside_an_erasure_leaves_nothing() {
         check(&mut bench, &model);
     }
 }
+test_each_engine!(entry_that_is_changed_beside_an_erasure_leaves_nothing);
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn another_member_finishes_the_sweep() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = server.config();
     let postgres = Postgres::open(&config).unwrap();
     let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));

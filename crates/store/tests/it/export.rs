@@ -1,6 +1,6 @@
 //! An export can be imported into any engine. A damaged export is refused as a whole.
 
-use crate::databases::Database;
+use crate::databases::DatabaseKind;
 use crate::engines::*;
 use bytes::Bytes;
 use stentor_engine::{Append, Expect, LogId, Write};
@@ -69,8 +69,25 @@ fn export_format_never_changes() {
 }
 
 #[test]
-fn export_moves_between_any_two_engines() {
-    let empty = || Bench::all().into_iter().chain(Database::all().map(Bench::on));
+fn export_moves_between_embedded_engines() {
+    export_moves_between_any_two_engines(&[]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn export_moves_to_and_from_postgres() {
+    export_moves_between_any_two_engines(&[DatabaseKind::Postgres]);
+}
+
+#[test]
+#[ignore = "needs MongoDB, PostgreSQL; slow"]
+fn export_moves_to_and_from_mongodb() {
+    export_moves_between_any_two_engines(&[DatabaseKind::Postgres, DatabaseKind::MongoDb]);
+}
+
+/// Moves an export between each pair of the embedded engines and these databases.
+fn export_moves_between_any_two_engines(databases: &[DatabaseKind]) {
+    let empty = || Bench::all().into_iter().chain(databases.iter().map(|kind| Bench::on(kind.create())));
     for mut from in empty() {
         full(from.backend());
         let text = text_of(from.backend());

@@ -2,7 +2,7 @@
 //! lost, and none is applied twice. A repeated entry would be refused, because its id is not greater than the last
 //! one.
 
-use crate::databases::Database;
+use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::{ROSTER, append, is_record, put, record, set, user};
 use crate::members::{Bench, Lane, entry, romeo, slot};
 use crate::postgres::{Server, Sql, until};
@@ -30,11 +30,9 @@ fn bench(config: &PostgresConfig) -> Bench {
 }
 
 /// Each request of a batch is cut in turn, and then each answer.
-#[test]
-fn batch_with_lost_answer_is_applied_once() {
-    for (database, is_member) in
-        [true, false].into_iter().flat_map(|is_member| Database::all().zip([is_member; 2]))
-    {
+fn batch_with_lost_answer_is_applied_once(kind: DatabaseKind) {
+    for is_member in [true, false] {
+        let database = kind.create();
         let proxy = Proxy::before(database.address());
         let handle = database.open_at(&proxy.address);
         let backend = match is_member {
@@ -74,10 +72,12 @@ fn batch_with_lost_answer_is_applied_once() {
         }
     }
 }
+test_each_database!(batch_with_lost_answer_is_applied_once);
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn database_restart_loses_and_repeats_nothing() {
-    let Some(server) = Server::start() else { return };
+    let server = Server::start();
     let mut bench = bench(&server.config());
     let (member, mut lane) = bench.only_member();
     let acknowledged = AtomicUsize::new(0);
@@ -106,51 +106,51 @@ fn database_restart_loses_and_repeats_nothing() {
 
 /// Batches are committed while their slot moves. After the move, the store accepts nothing more from the previous
 /// owner. Everything that it acknowledged is there.
-#[test]
-fn batch_is_committed_before_a_move_or_refused() {
-    for database in Database::all() {
-        let mut bench = database.members();
-        let members = [bench.join("one"), bench.join("two")];
-        bench.give(members[0], Slot::all());
-        let mut lanes = members.map(|member| bench.lane(member));
-        let (mut tail, mut epoch) = (0, 1);
-        for round in 0..20 {
-            let next = members[(round + 1) % 2];
-            let lane = &mut lanes[round % 2];
-            let base = bench.table().version();
-            let moves = vec![(romeo().slot(), next), (slot(1), next)];
-            let change = RegisterRequest::Change(TableChange { base, moves, ..TableChange::default() });
-            let begun = AtomicUsize::new(0);
-            let (told, seen) = std::thread::scope(|scope| {
-                let writing = scope.spawn(|| {
-                    for id in tail + 1.. {
-                        let refused = lane.commit(vec![entry(&romeo(), epoch, id)]);
-                        begun.fetch_add(1, Ordering::Relaxed);
-                        if !refused.is_empty() {
-                            assert_eq!(refused, [(romeo(), CommitError::Fenced)]);
-                            return id - 1;
-                        }
+fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
+    let database = kind.create();
+    let mut bench = database.members();
+    let members = [bench.join("one"), bench.join("two")];
+    bench.give(members[0], Slot::all());
+    let mut lanes = members.map(|member| bench.lane(member));
+    let (mut tail, mut epoch) = (0, 1);
+    for round in 0..20 {
+        let next = members[(round + 1) % 2];
+        let lane = &mut lanes[round % 2];
+        let base = bench.table().version();
+        let moves = vec![(romeo().slot(), next), (slot(1), next)];
+        let change = RegisterRequest::Change(TableChange { base, moves, ..TableChange::default() });
+        let begun = AtomicUsize::new(0);
+        let (told, seen) = std::thread::scope(|scope| {
+            let writing = scope.spawn(|| {
+                for id in tail + 1.. {
+                    let refused = lane.commit(vec![entry(&romeo(), epoch, id)]);
+                    begun.fetch_add(1, Ordering::Relaxed);
+                    if !refused.is_empty() {
+                        assert_eq!(refused, [(romeo(), CommitError::Fenced)]);
+                        return id - 1;
                     }
-                    unreachable!()
-                });
-                until("batches are under way", || begun.load(Ordering::Relaxed) >= round);
-                assert_eq!(bench.shared.ask(&change), RegisterReply::Changed { version: base + 1 });
-                let seen = bench.lane(next).tail(&romeo());
-                (writing.join().unwrap(), seen)
+                }
+                unreachable!()
             });
-            assert_eq!(told, seen, "round {round}");
-            (tail, epoch) = (told, epoch + 1);
-            assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
-        }
+            until("batches are under way", || begun.load(Ordering::Relaxed) >= round);
+            assert_eq!(bench.shared.ask(&change), RegisterReply::Changed { version: base + 1 });
+            let seen = bench.lane(next).tail(&romeo());
+            (writing.join().unwrap(), seen)
+        });
+        assert_eq!(told, seen, "round {round}");
+        (tail, epoch) = (told, epoch + 1);
+        assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
     }
 }
+test_each_database!(batch_is_committed_before_a_move_or_refused);
 
 /// The most dangerous order: a batch begins and reads the old owners. Then a change that already holds the locks of
 /// the lanes moves the slots. The test executes the statements itself, because the register takes only an instant
 /// between these steps.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn batch_overtaken_by_a_move_is_refused() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = server.config();
     let mut bench = bench(&config);
     let (_, mut lane) = bench.only_member();
@@ -179,26 +179,26 @@ fn batch_overtaken_by_a_move_is_refused() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 2, 2)]), [], "of the new epoch");
 }
 
-#[test]
-fn single_server_excludes_others_and_members() {
-    for database in Database::all() {
-        let alone = || database.open().alone().map(|backend| Lane { backend, number: 0 });
-        let mut first = alone().unwrap();
-        assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
-        let mut second = alone().unwrap();
-        assert_eq!(first.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
-        assert!(first.backend.failure().is_some());
-        assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
-        database.members().join("one");
-        assert_eq!(second.commit(vec![entry(&romeo(), 1, 3)]), [(romeo(), CommitError::Fenced)]);
-        assert!(alone().is_err_and(|refused| refused.contains("has the member one:")));
-    }
+fn single_server_excludes_others_and_members(kind: DatabaseKind) {
+    let database = kind.create();
+    let alone = || database.open().alone().map(|backend| Lane { backend, number: 0 });
+    let mut first = alone().unwrap();
+    assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
+    let mut second = alone().unwrap();
+    assert_eq!(first.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
+    assert!(first.backend.failure().is_some());
+    assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
+    database.members().join("one");
+    assert_eq!(second.commit(vec![entry(&romeo(), 1, 3)]), [(romeo(), CommitError::Fenced)]);
+    assert!(alone().is_err_and(|refused| refused.contains("has the member one:")));
 }
+test_each_database!(single_server_excludes_others_and_members);
 
 /// A refused change releases its locks at once.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_refused_change_keeps_no_locks() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let name = "refused_change";
     let config = server.config();
     let config = PostgresConfig { url: format!("{}?application_name={name}", config.url), ..config };
@@ -222,8 +222,9 @@ fn a_refused_change_keeps_no_locks() {
 
 /// The host accepts connections and sends nothing.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn silent_host_is_skipped() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let both = format!("{},{}", silent.local_addr().unwrap(), server.address());
     let config = server.config();
@@ -260,8 +261,9 @@ fn overloaded_database_is_tried_again() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn database_password_can_change_at_runtime() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let sql = Sql::new(&server.url);
     sql.run("CREATE ROLE changing LOGIN SUPERUSER PASSWORD 'one'");
     let directory = tempfile::tempdir().unwrap();
@@ -289,8 +291,9 @@ fn database_password_can_change_at_runtime() {
 
 /// The number of requests does not grow with the number of rows, so the time depends mainly on the connection.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn restore_and_export_need_few_requests() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let proxy = Proxy::before(server.address());
     let postgres = Postgres::open(&behind(&proxy, server)).unwrap();
     let mut backend = postgres.alone().unwrap();

@@ -1,6 +1,6 @@
 //! The program can open the data of released versions. `golden/README.md` describes it.
 
-use crate::databases::Database;
+use crate::databases::{Database, DatabaseKind, test_each_database};
 use crate::engines::{Bench, ROSTER, record, user};
 use crate::mongo;
 use crate::owners::{assert_marks_follow_rows, everywhere, listed};
@@ -121,16 +121,23 @@ fn old_backup_can_be_restored() {
             assert_eq!(import(&config, backup.as_bytes()).unwrap().secret.is_some(), release == "f7c30a5");
             check(release, "a backup", &*open_backend(&config).unwrap().reader());
         }
-        for mut bench in Database::all().map(Bench::on) {
-            stentor_store::restore(bench.backend(), backup.as_bytes()).unwrap();
-            check(release, &format!("a backup in {}", bench.name), &*bench.backend().reader());
-        }
     }
 }
 
+fn old_backup_can_be_restored_into_a_database(kind: DatabaseKind) {
+    for release in RELEASES {
+        let backup = text(release, "backup.jsonl");
+        let mut bench = Bench::on(kind.create());
+        stentor_store::restore(bench.backend(), backup.as_bytes()).unwrap();
+        check(release, &format!("a backup in {}", bench.name), &*bench.backend().reader());
+    }
+}
+test_each_database!(old_backup_can_be_restored_into_a_database);
+
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn old_database_is_migrated() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     for release in RELEASES {
         let config = server.config();
@@ -151,8 +158,9 @@ fn old_database_is_migrated() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn old_collections_of_mongodb_are_read() {
-    let Some(server) = mongo::Server::shared() else { return };
+    let server = mongo::Server::shared();
     let (database, router) = (server.own_database(), server.router());
     let commands = unpacked("f7c30a5", "mongodb.bson");
     let mut rest = &commands[..];

@@ -1,6 +1,6 @@
 //! A member hangs in the middle of a transaction. The others go on without it, and nothing that it sends later counts.
 
-use crate::databases::Database;
+use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::{ROSTER, after, append, is_log, is_record, put, record, set};
 use crate::members::{Lane, entry, romeo};
 use crate::postgres::until;
@@ -15,87 +15,84 @@ fn message(epoch: u64, id: u64, value: &str) -> Vec<WriteSet> {
 }
 
 /// The member hangs before each request of a batch in turn. It is removed, or only loses the slot.
-#[test]
-fn member_hanging_in_a_batch_holds_up_nobody() {
-    for database in Database::all() {
-        let (mut bench, proxy) = (database.members(), Proxy::before(database.address()));
-        let (hanging, heir) = (database.open_at(&proxy.address).shared(), bench.join("heir"));
-        let (mut heirs_lane, mut id) = (bench.lane(heir), 0);
-        for is_removed in [true, false] {
-            for passing in 0.. {
-                let what = format!("{}, removed: {is_removed}, after {passing} requests", bench.name);
-                let member = bench.join(&what);
-                bench.give(member, [romeo().slot()]);
-                let epoch = bench.table().owner(romeo().slot()).epoch.0;
-                let mut lane =
-                    Lane { backend: hanging.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
-                id += 2;
-                assert_eq!(lane.commit(message(epoch, id - 1, "first")), [], "{what}");
-                proxy.arm(Fault::Hold, passing);
-                let refused = std::thread::scope(|scope| {
-                    let batch = scope.spawn(|| lane.commit(message(epoch, id, "late")));
-                    until("it hangs or is done", || proxy.has_struck() || batch.is_finished());
-                    if proxy.has_struck() {
-                        let removed = Vec::from_iter(is_removed.then_some(member));
-                        bench.change(TableChange {
-                            removed,
-                            moves: vec![(romeo().slot(), heir)],
-                            ..TableChange::default()
-                        });
-                        assert_eq!(heirs_lane.commit(message(epoch + 1, id, "heir")), [], "{what}");
-                    }
-                    proxy.disarm();
-                    batch.join().unwrap()
-                });
-                if !proxy.has_struck() {
-                    assert!(passing > 0 && refused.is_empty(), "{what}");
-                    break;
+fn member_hanging_in_a_batch_holds_up_nobody(kind: DatabaseKind) {
+    let database = kind.create();
+    let (mut bench, proxy) = (database.members(), Proxy::before(database.address()));
+    let (hanging, heir) = (database.open_at(&proxy.address).shared(), bench.join("heir"));
+    let (mut heirs_lane, mut id) = (bench.lane(heir), 0);
+    for is_removed in [true, false] {
+        for passing in 0.. {
+            let what = format!("{}, removed: {is_removed}, after {passing} requests", bench.name);
+            let member = bench.join(&what);
+            bench.give(member, [romeo().slot()]);
+            let epoch = bench.table().owner(romeo().slot()).epoch.0;
+            let mut lane = Lane { backend: hanging.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
+            id += 2;
+            assert_eq!(lane.commit(message(epoch, id - 1, "first")), [], "{what}");
+            proxy.arm(Fault::Hold, passing);
+            let refused = std::thread::scope(|scope| {
+                let batch = scope.spawn(|| lane.commit(message(epoch, id, "late")));
+                until("it hangs or is done", || proxy.has_struck() || batch.is_finished());
+                if proxy.has_struck() {
+                    let removed = Vec::from_iter(is_removed.then_some(member));
+                    bench.change(TableChange {
+                        removed,
+                        moves: vec![(romeo().slot(), heir)],
+                        ..TableChange::default()
+                    });
+                    assert_eq!(heirs_lane.commit(message(epoch + 1, id, "heir")), [], "{what}");
                 }
-                assert_eq!(refused, [(romeo(), CommitError::Fenced)], "{what}");
-                assert_eq!(lane.backend.failure().is_some(), is_removed, "{what}");
-                let rows =
-                    heirs_lane.backend.reader().query(&romeo(), &[after(id - 1, 9), record(ROSTER, "last")]);
-                assert_eq!(rows, [is_log(&[(id, "heir")]), is_record("last", id, "heir")], "{what}");
+                proxy.disarm();
+                batch.join().unwrap()
+            });
+            if !proxy.has_struck() {
+                assert!(passing > 0 && refused.is_empty(), "{what}");
+                break;
             }
+            assert_eq!(refused, [(romeo(), CommitError::Fenced)], "{what}");
+            assert_eq!(lane.backend.failure().is_some(), is_removed, "{what}");
+            let rows =
+                heirs_lane.backend.reader().query(&romeo(), &[after(id - 1, 9), record(ROSTER, "last")]);
+            assert_eq!(rows, [is_log(&[(id, "heir")]), is_record("last", id, "heir")], "{what}");
         }
     }
 }
+test_each_database!(member_hanging_in_a_batch_holds_up_nobody);
 
 /// The change takes a slot from a third member. Whoever gets a table that has the change can rely on it.
-#[test]
-fn member_hanging_in_a_change_holds_up_nobody() {
-    for database in Database::all() {
-        let (mut bench, proxy) = (database.members(), Proxy::before(database.address()));
-        let (owner, mut lane) = bench.only_member();
-        let taker = bench.join("taker");
-        for (id, passing) in (1..).step_by(2).zip([1, 2, 4]) {
-            let what = format!("{}, after {passing} requests", bench.name);
-            bench.give(owner, [romeo().slot()]);
-            let table = bench.table();
-            let epoch = table.owner(romeo().slot()).epoch.0;
-            assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id)]), [], "{what}");
-            let change = TableChange {
-                base: table.version(),
-                moves: vec![(romeo().slot(), taker)],
-                ..TableChange::default()
-            };
-            let mut hanging = database.open_at(&proxy.address).shared();
-            proxy.arm(Fault::Hold, passing);
-            let settled = std::thread::scope(|scope| {
-                scope.spawn(|| hanging.ask(&RegisterRequest::Change(change)));
-                until("it hangs", || proxy.has_struck());
-                let is_moved = bench.table().owner(romeo().slot()).member == Some(taker);
-                let expected = Vec::from_iter(is_moved.then_some((romeo(), CommitError::Fenced)));
-                assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id + 1)]), expected, "{what}");
-                until("another change is made", || {
-                    let change = TableChange { base: bench.table().version(), ..TableChange::default() };
-                    matches!(bench.ask(RegisterRequest::Change(change)), RegisterReply::Changed { .. })
-                });
-                let settled = bench.table();
-                proxy.disarm();
-                settled
+fn member_hanging_in_a_change_holds_up_nobody(kind: DatabaseKind) {
+    let database = kind.create();
+    let (mut bench, proxy) = (database.members(), Proxy::before(database.address()));
+    let (owner, mut lane) = bench.only_member();
+    let taker = bench.join("taker");
+    for (id, passing) in (1..).step_by(2).zip([1, 2, 4]) {
+        let what = format!("{}, after {passing} requests", bench.name);
+        bench.give(owner, [romeo().slot()]);
+        let table = bench.table();
+        let epoch = table.owner(romeo().slot()).epoch.0;
+        assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id)]), [], "{what}");
+        let change = TableChange {
+            base: table.version(),
+            moves: vec![(romeo().slot(), taker)],
+            ..TableChange::default()
+        };
+        let mut hanging = database.open_at(&proxy.address).shared();
+        proxy.arm(Fault::Hold, passing);
+        let settled = std::thread::scope(|scope| {
+            scope.spawn(|| hanging.ask(&RegisterRequest::Change(change)));
+            until("it hangs", || proxy.has_struck());
+            let is_moved = bench.table().owner(romeo().slot()).member == Some(taker);
+            let expected = Vec::from_iter(is_moved.then_some((romeo(), CommitError::Fenced)));
+            assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id + 1)]), expected, "{what}");
+            until("another change is made", || {
+                let change = TableChange { base: bench.table().version(), ..TableChange::default() };
+                matches!(bench.ask(RegisterRequest::Change(change)), RegisterReply::Changed { .. })
             });
-            assert_eq!(bench.table(), settled, "{what}");
-        }
+            let settled = bench.table();
+            proxy.disarm();
+            settled
+        });
+        assert_eq!(bench.table(), settled, "{what}");
     }
 }
+test_each_database!(member_hanging_in_a_change_holds_up_nobody);

@@ -107,8 +107,9 @@ fn sled_survives() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn postgres_survives() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     survives("postgres", &server.url);
 }
 

@@ -1,6 +1,6 @@
 //! A server with several lanes.
 
-use crate::databases::Database;
+use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::*;
 use crate::members::{Lane, entry, romeo};
 use crate::postgres::{Server, Sql, until};
@@ -45,8 +45,9 @@ fn users(count: usize) -> Vec<Key> {
 
 /// A lock on one owner's row stands for a long statement.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn slow_batch_holds_up_only_its_slots() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = server.config();
     let (store, heard) = open(Postgres::open(&config).unwrap().alone().unwrap());
     let juliet = user("juliet@example.org");
@@ -71,8 +72,9 @@ fn slow_batch_holds_up_only_its_slots() {
 
 /// A lock on the rows of two lanes holds up their batches.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn spare_lane_closes_its_connection_and_comes_back() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = server.config();
     let (store, heard) = open(Postgres::open(&config).unwrap().alone().unwrap());
     let (sql, juliet) = (Sql::new(&server.url), user("juliet@example.org"));
@@ -97,41 +99,39 @@ fn spare_lane_closes_its_connection_and_comes_back() {
 }
 
 /// An entry that overtook an earlier one would make the store refuse that one.
-#[test]
-fn owners_keep_their_order_across_lanes() {
-    for database in Database::all() {
-        let (store, heard) = open(database.open().alone().unwrap());
-        let owners = users(700);
-        for ticket in 1..=6 {
-            owners.iter().for_each(|owner| write(&store, owner, ticket));
-        }
-        store.close();
-        let mut tickets = HashMap::new();
-        for Committed { owner, ticket, result, .. } in heard.try_iter() {
-            assert_eq!((tickets.insert(owner, ticket).unwrap_or(0) + 1, result), (ticket, Ok(())));
-        }
-        assert!(tickets.len() == 700 && tickets.values().all(|last| *last == 6));
-        let stored =
-            stentor_store::export(&*database.open().alone().unwrap().reader(), None, &mut std::io::sink());
-        assert_eq!(stored.unwrap().rows, 700 * (6 + 1), "six entries and a tail each");
+fn owners_keep_their_order_across_lanes(kind: DatabaseKind) {
+    let database = kind.create();
+    let (store, heard) = open(database.open().alone().unwrap());
+    let owners = users(700);
+    for ticket in 1..=6 {
+        owners.iter().for_each(|owner| write(&store, owner, ticket));
     }
+    store.close();
+    let mut tickets = HashMap::new();
+    for Committed { owner, ticket, result, .. } in heard.try_iter() {
+        assert_eq!((tickets.insert(owner, ticket).unwrap_or(0) + 1, result), (ticket, Ok(())));
+    }
+    assert!(tickets.len() == 700 && tickets.values().all(|last| *last == 6));
+    let stored =
+        stentor_store::export(&*database.open().alone().unwrap().reader(), None, &mut std::io::sink());
+    assert_eq!(stored.unwrap().rows, 700 * (6 + 1), "six entries and a tail each");
 }
+test_each_database!(owners_keep_their_order_across_lanes);
 
-#[test]
-fn new_server_fences_every_lane() {
-    for database in Database::all() {
-        let handle = database.open();
-        let lane = |backend| Lane { backend, number: 0 };
-        let mut lanes: Vec<Lane> = handle.alone().unwrap().further_lanes().into_iter().map(lane).collect();
-        assert_eq!(lanes.len(), 3);
-        assert_eq!(lanes[0].commit(vec![entry(&romeo(), 1, 1)]), []);
-        let mut heir = lane(handle.alone().unwrap().further_lanes().remove(0));
-        for lane in &mut lanes {
-            assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
-        }
-        assert_eq!(heir.commit(vec![entry(&romeo(), 1, 2)]), []);
+fn new_server_fences_every_lane(kind: DatabaseKind) {
+    let database = kind.create();
+    let handle = database.open();
+    let lane = |backend| Lane { backend, number: 0 };
+    let mut lanes: Vec<Lane> = handle.alone().unwrap().further_lanes().into_iter().map(lane).collect();
+    assert_eq!(lanes.len(), 3);
+    assert_eq!(lanes[0].commit(vec![entry(&romeo(), 1, 1)]), []);
+    let mut heir = lane(handle.alone().unwrap().further_lanes().remove(0));
+    for lane in &mut lanes {
+        assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
     }
+    assert_eq!(heir.commit(vec![entry(&romeo(), 1, 2)]), []);
 }
+test_each_database!(new_server_fences_every_lane);
 
 /// Two lanes in memory. A batch reports its lane and size, and then waits for the gate of its lane.
 #[derive(Clone)]

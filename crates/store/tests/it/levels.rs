@@ -1,6 +1,6 @@
 //! The format level: a store keeps it, a backup carries it, and it rises only if all members can read it.
 
-use crate::databases::Database;
+use crate::databases::{Engines, test_each_engine};
 use crate::engines::{Bench, append, user};
 use crate::members::{self, info};
 use crate::migrations::{execute, of_version_1, on_tables};
@@ -16,10 +16,6 @@ const LEVELS: [(FormatLevel, &str); 3] = [
     (FormatLevel::V3, "{\"stentor_export\":4}"),
 ];
 
-fn empty() -> impl Iterator<Item = Bench> {
-    Bench::all().into_iter().chain(Database::all().map(Bench::on))
-}
-
 fn format(bench: &mut Bench) -> Arc<dyn Format> {
     bench.backend().reader().format()
 }
@@ -30,13 +26,12 @@ fn backup(bench: &mut Bench) -> String {
     String::from_utf8(text).unwrap()
 }
 
-#[test]
-fn level_moves_with_a_backup_and_stays() {
+fn level_moves_with_a_backup_and_stays(engines: Engines) {
     let mut old = Bench::new(Engine::Memory);
     format(&mut old).set_level(FormatLevel::V1).unwrap();
     old.write(&user("romeo@example.org"), vec![append(1, "one")]);
     let text = backup(&mut old);
-    for mut bench in empty() {
+    for mut bench in engines.open() {
         assert_eq!(format(&mut bench).level(), Ok(FormatLevel::NEWEST), "{}: a new store", bench.name);
         restore(bench.backend(), text.as_bytes()).unwrap();
         for (level, first_line) in LEVELS {
@@ -50,26 +45,27 @@ fn level_moves_with_a_backup_and_stays() {
         }
     }
 }
+test_each_engine!(level_moves_with_a_backup_and_stays);
 
-#[test]
-fn restore_raises_the_level_of_an_empty_store() {
+fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
     let text = backup(&mut Bench::new(Engine::Memory));
-    for mut bench in empty() {
+    for mut bench in engines.open() {
         format(&mut bench).set_level(FormatLevel::V1).unwrap();
         restore(bench.backend(), text.as_bytes()).unwrap();
         assert_eq!(format(&mut bench).level(), Ok(FormatLevel::NEWEST), "{}", bench.name);
     }
 }
+test_each_engine!(restore_raises_the_level_of_an_empty_store);
 
-#[test]
-fn old_member_keeps_the_level_down() {
-    keeps_the_level_down(FormatLevel::V1, FormatLevel::V2);
-    keeps_the_level_down(FormatLevel::V1, FormatLevel::V3);
-    keeps_the_level_down(FormatLevel::V2, FormatLevel::V3);
+fn old_member_keeps_the_level_down(engines: Engines) {
+    keeps_the_level_down(engines, FormatLevel::V1, FormatLevel::V2);
+    keeps_the_level_down(engines, FormatLevel::V1, FormatLevel::V3);
+    keeps_the_level_down(engines, FormatLevel::V2, FormatLevel::V3);
 }
+test_each_engine!(old_member_keeps_the_level_down);
 
 /// The store has the level `before`, which is the highest that the member `old` reads.
-fn keeps_the_level_down(before: FormatLevel, after: FormatLevel) {
+fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLevel) {
     let check = |mut bench: members::Bench, format: Arc<dyn Format>| {
         format.set_level(before).unwrap();
         let [_, old] = [("new", FormatLevel::READ), ("old", FormatLevels(FormatLevel::V1, before))].map(
@@ -87,18 +83,25 @@ fn keeps_the_level_down(before: FormatLevel, after: FormatLevel) {
         assert_eq!(format.set_level(after), Ok(()), "{}", bench.name);
         assert_eq!((format.level(), bench.table().version()), (Ok(after), 4), "{}", bench.name);
     };
-    let memory = MemoryBackend::new();
-    let (shared, other) = (Box::new(memory.clone()), Box::new(memory.clone()));
-    check(members::Bench { name: "memory", shared, other }, stentor_store::Reader::format(&memory));
-    for database in Database::all() {
-        check(database.members(), database.open().alone().unwrap().reader().format());
+    match engines {
+        Engines::Embedded => {
+            let memory = MemoryBackend::new();
+            let shared = Box::new(memory.clone());
+            let other = Box::new(memory.clone());
+            check(members::Bench { name: "memory", shared, other }, stentor_store::Reader::format(&memory));
+        }
+        Engines::Database(kind) => {
+            let database = kind.create();
+            check(database.members(), database.open().alone().unwrap().reader().format());
+        }
     }
 }
 
 /// The program of level 1 has opened the store before the level rose. These are its statement and its data.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn member_without_levels_cannot_join_later_levels() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let join = r#"INSERT INTO members (id, name, info, is_draining, lease) VALUES (1, 'old',
         '{"name":"old","link":"127.0.0.1:7000","gossip":"[::1]:7001","weight":100,"wire":[2,2],"settings":7}', false, 1)"#;
     let config = of_version_1(server, "");

@@ -44,8 +44,9 @@ fn cost(server: &Server, config: &PostgresConfig, sql: &str) -> (i64, i64) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn plans_read_no_idle_account() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let page = |start: &str, end: &str| {
         format!("PREPARE page AS {MARKS}; EXECUTE page(ARRAY[{start}]::bytea[], ARRAY[{end}]::bytea[], 20)")
     };
@@ -84,8 +85,9 @@ fn plans_read_no_idle_account() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn interrupted_migration_continues() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let idle = MIGRATED_OWNERS_MAX + 200;
     // The last portion fails at its last owner, whose row the migration changes.
     let fault = "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'interrupted'; END $$;

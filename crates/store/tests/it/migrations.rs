@@ -92,8 +92,9 @@ fn current(server: &Server) -> i32 {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn records_and_logs_are_kept() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = of_version_1(server, ALONE);
     let postgres = Postgres::open(&config).unwrap();
     assert_eq!(version(server, &config), MIGRATED);
@@ -124,8 +125,9 @@ fn records_and_logs_are_kept() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn members_keep_their_slots_leases_and_lanes() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let postgres = Postgres::open(&of_version_1(server, MEMBERS)).unwrap();
     let taken = postgres.alone().map(|_| ()).unwrap_err();
     assert!(matches!(&taken, PostgresError::HasMembers(member) if member == "one"), "{taken}");
@@ -164,8 +166,9 @@ fn members_keep_their_slots_leases_and_lanes() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn simultaneous_upgrades_succeed() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = of_version_1(server, MEMBERS);
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -177,8 +180,9 @@ fn simultaneous_upgrades_succeed() {
 
 /// Two versions of the program use one database. The older one explains what to do, and changes nothing.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_newer_database_is_refused() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let config = of_version_1(server, ALONE);
     Postgres::open(&config).unwrap();
     let current = current(server);

@@ -82,15 +82,17 @@ fn sled() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn postgres() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     compare(CASES, || Bench::postgres(server));
 }
 
 /// Each query is a command of its own there, so only the full size has many cases.
 #[test]
+#[ignore = "needs MongoDB; slow"]
 fn mongodb() {
-    let Some(server) = mongo::Server::shared() else { return };
+    let server = mongo::Server::shared();
     let cases = if std::env::var_os("STENTOR_FULL").is_some() { CASES } else { 2 };
     compare(cases, || Bench::on(Database::mongodb(server)));
 }

@@ -40,12 +40,9 @@ pub(crate) struct Administrator {
 }
 
 impl Server {
-    /// One server for all tests of this process. `None` if MongoDB is not available. The reason is printed.
-    pub(crate) fn shared() -> Option<&'static Self> {
-        if SHARED.is_none() {
-            println!("skipped: MongoDB cannot be had here; one of the tests tells the reason");
-        }
-        SHARED.as_ref()
+    /// One server for all tests of this process. Panics if MongoDB is missing.
+    pub(crate) fn shared() -> &'static Self {
+        SHARED.as_ref().expect("MongoDB does not start; if it is missing, run ./scripts/install-test-tools")
     }
 
     fn start() -> Option<Self> {
@@ -53,6 +50,7 @@ impl Server {
         write_certificates(&directory);
         let mut command = Command::new(SCRIPT);
         let mut child = command
+            .env("STENTOR_NO_INSTALL", "1")
             .arg("light")
             .arg(&directory)
             .stdin(Stdio::piped())

@@ -1,7 +1,7 @@
 //! Write sets that follow an offer.
 
+use crate::databases::{Engines, test_each_engine};
 use crate::engines::*;
-use crate::postgres::Server;
 use stentor_engine::{CommitError, Forward, ForwardName, Key, LogId, Offer, Query, Tie, Write, WriteSet};
 use stentor_xmpp::Stanza;
 
@@ -11,11 +11,9 @@ fn follower(sender: &Key, owner: &Key, writes: Vec<Write>) -> WriteSet {
     WriteSet { tie: Some(Tie::Follows(Offer::new(owner.clone(), forward))), ..set(owner, writes) }
 }
 
-#[test]
-fn followers_fall_with_their_sender() {
-    let server = Server::shared();
+fn followers_fall_with_their_sender(engines: Engines) {
     let [a, b, c, other] = ["a@x", "b@x", "c@x", "other@x"].map(user);
-    for mut bench in Bench::all().into_iter().chain(server.as_ref().map(|server| Bench::postgres(server))) {
+    for mut bench in engines.open() {
         let chain = |first: Vec<Write>, id, of_other| {
             let entry = |id| vec![append(id, "x")];
             vec![
@@ -41,3 +39,4 @@ fn followers_fall_with_their_sender() {
         assert_eq!(bench.commit(vec![follower(&a, &user("nobody@x"), Vec::new())]), [], "{}", bench.name);
     }
 }
+test_each_engine!(followers_fall_with_their_sender);

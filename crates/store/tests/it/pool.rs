@@ -13,8 +13,9 @@ const FORGET_SETTINGS: &str = "
     CREATE TRIGGER forget AFTER UPDATE ON stentor.lanes EXECUTE FUNCTION forget()";
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn batch_without_its_sessions_settings_is_refused() {
-    let Some(server) = Server::start() else { return };
+    let server = Server::start();
     let mut lane = Postgres::open(&PostgresConfig::new(&server.url)).unwrap().alone().unwrap();
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
         let (client, connection) = tokio_postgres::connect(&server.url, NoTls).await.unwrap();

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use stentor_store::postgres::PostgresConfig;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/postgres.sh");
+const NOT_STARTED: &str = "PostgreSQL does not start; if it is missing, run ./scripts/install-test-tools";
 
 /// A running PostgreSQL. It ends and its files are deleted when the input of `child` is closed. The input is also
 /// closed when this process ends or is killed.
@@ -25,21 +26,14 @@ static SHARED: LazyLock<Option<Server>> = LazyLock::new(Server::try_start);
 static SCHEMAS: AtomicU32 = AtomicU32::new(0);
 
 impl Server {
-    /// `None` if PostgreSQL is not available. The reason is printed.
-    pub(crate) fn start() -> Option<Self> {
-        let server = Self::try_start();
-        if server.is_none() {
-            println!("skipped: PostgreSQL cannot be had here; the reason stands above");
-        }
-        server
+    /// Starts a server for one test. Panics if PostgreSQL is missing.
+    pub(crate) fn start() -> Self {
+        Self::try_start().expect(NOT_STARTED)
     }
 
     /// One server for all tests of this process, except those that stop it.
-    pub(crate) fn shared() -> Option<&'static Self> {
-        if SHARED.is_none() {
-            println!("skipped: PostgreSQL cannot be had here; one of the tests tells the reason");
-        }
-        SHARED.as_ref()
+    pub(crate) fn shared() -> &'static Self {
+        SHARED.as_ref().expect(NOT_STARTED)
     }
 
     fn try_start() -> Option<Self> {
@@ -52,12 +46,9 @@ impl Server {
     }
 
     /// PgBouncer in front of the shared server.
-    pub(crate) fn pool() -> Option<Self> {
-        let pool = Self::run("pool", Some(&Self::shared()?.directory));
-        if pool.is_none() {
-            println!("skipped: PgBouncer cannot be had here; the reason stands above");
-        }
-        pool
+    pub(crate) fn pool() -> Self {
+        Self::run("pool", Some(&Self::shared().directory))
+            .expect("PgBouncer does not start; if it is missing, run ./scripts/install-test-tools")
     }
 
     fn run(how: &str, of: Option<&Path>) -> Option<Self> {
@@ -65,6 +56,7 @@ impl Server {
         let directory =
             tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir().unwrap().keep();
         let mut child = Command::new(SCRIPT)
+            .env("STENTOR_NO_INSTALL", "1")
             .arg(how)
             .arg(&directory)
             .args(of)
@@ -176,8 +168,9 @@ impl Drop for Server {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn stopped_test_database_leaves_no_files() {
-    let Some(mut postgres) = Server::start() else { return };
+    let mut postgres = Server::start();
     drop(TcpStream::connect(postgres.address()).unwrap());
     postgres.end();
     assert!(TcpStream::connect(postgres.address()).is_err());

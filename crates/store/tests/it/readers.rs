@@ -1,6 +1,6 @@
 //! Readers that ask many questions together, and several at a time.
 
-use crate::databases::Database;
+use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::*;
 use crate::postgres::{Server, Sql, until};
 use std::sync::mpsc::{Receiver, channel};
@@ -52,8 +52,9 @@ fn together(bench: &mut Bench, asked: &[(Key, Vec<Query>)]) -> (Vec<Vec<Rows>>, 
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn many_owners_are_read_by_one_statement() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     for owners in [1, 10, 100] {
         let (mut postgres, mut memory) = (Bench::postgres(server), Bench::new(Engine::Memory));
         let asked = filled(&mut postgres, owners);
@@ -62,48 +63,45 @@ fn many_owners_are_read_by_one_statement() {
     }
 }
 
-#[test]
-fn owners_read_together_get_their_own_answers() {
+fn owners_read_together_get_their_own_answers(kind: DatabaseKind) {
     let mut memory = Bench::new(Engine::Memory);
     let asked = filled(&mut memory, 40);
-    for mut bench in Database::all().map(Bench::on) {
-        filled(&mut bench, 40);
-        assert_eq!(together(&mut bench, &asked).0, together(&mut memory, &asked).0, "{}", bench.name);
-    }
+    let mut bench = Bench::on(kind.create());
+    filled(&mut bench, 40);
+    assert_eq!(together(&mut bench, &asked).0, together(&mut memory, &asked).0, "{}", bench.name);
 }
+test_each_database!(owners_read_together_get_their_own_answers);
 
 /// Each commit changes a record, the log and its tail.
-#[test]
-fn queries_of_a_question_see_one_state() {
-    for mut bench in Database::all().map(Bench::on) {
-        let (romeo, reader, name) = (user("romeo@example.org"), bench.backend().reader(), bench.name);
-        let mut write = |id| bench.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Expect::Any)]);
-        write(1);
-        std::thread::scope(|scope| {
-            let writer = scope.spawn(|| (2..40).for_each(write));
-            while !writer.is_finished() {
-                let rows = reader.query(&romeo, &[Query::Tail, record(ROSTER, "n"), before(None, 1)]);
-                let Rows::Tail(tail) = rows[0] else { panic!("{name}: {rows:?}") };
-                assert_eq!(rows[1..], [is_record("n", tail.0, "x"), is_log(&[(tail.0, "x")])], "{name}");
-            }
-        });
-    }
+fn queries_of_a_question_see_one_state(kind: DatabaseKind) {
+    let mut bench = Bench::on(kind.create());
+    let (romeo, reader, name) = (user("romeo@example.org"), bench.backend().reader(), bench.name);
+    let mut write = |id| bench.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Expect::Any)]);
+    write(1);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| (2..40).for_each(write));
+        while !writer.is_finished() {
+            let rows = reader.query(&romeo, &[Query::Tail, record(ROSTER, "n"), before(None, 1)]);
+            let Rows::Tail(tail) = rows[0] else { panic!("{name}: {rows:?}") };
+            assert_eq!(rows[1..], [is_record("n", tail.0, "x"), is_log(&[(tail.0, "x")])], "{name}");
+        }
+    });
 }
+test_each_database!(queries_of_a_question_see_one_state);
 
-#[test]
-fn damaged_owner_does_not_fail_the_others() {
-    for database in Database::all() {
-        let mut bench = Bench::on(database);
-        let mut asked = filled(&mut bench, 12);
-        let (expected, _) = together(&mut bench, &asked);
-        let damaged = user("damaged@example.org");
-        bench.write(&damaged, vec![put(LOG, OPEN, "no JSON", Expect::Any)]);
-        asked.insert(5, (damaged, vec![Query::LogOpen { limit: 9 }]));
-        let (mut answers, _) = together(&mut bench, &asked);
-        assert!(matches!(answers.remove(5)[..], [Rows::Failed(_)]));
-        assert_eq!(answers, expected);
-    }
+fn damaged_owner_does_not_fail_the_others(kind: DatabaseKind) {
+    let database = kind.create();
+    let mut bench = Bench::on(database);
+    let mut asked = filled(&mut bench, 12);
+    let (expected, _) = together(&mut bench, &asked);
+    let damaged = user("damaged@example.org");
+    bench.write(&damaged, vec![put(LOG, OPEN, "no JSON", Expect::Any)]);
+    asked.insert(5, (damaged, vec![Query::LogOpen { limit: 9 }]));
+    let (mut answers, _) = together(&mut bench, &asked);
+    assert!(matches!(answers.remove(5)[..], [Rows::Failed(_)]));
+    assert_eq!(answers, expected);
 }
+test_each_database!(damaged_owner_does_not_fail_the_others);
 
 /// The readers that wait for a lock. The sweeper looks at the logs at the same time, and its statement is no `SELECT`.
 const WAITING: &str =
@@ -129,8 +127,9 @@ fn ask(store: &Store, name: &str, query: Query) -> Receiver<Vec<Rows>> {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn waiting_questions_share_their_statements() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     for batches in [1, 8] {
         let (store, lock, blocked) = with_locked_log(server, 1);
         let first = ask(&store, "first", after(0, 1));
@@ -146,8 +145,9 @@ fn waiting_questions_share_their_statements() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn slow_searches_and_loads_delay_no_login() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let (store, lock, blocked) = with_locked_log(server, 2);
     let search = |n: u32| ask(&store, &n.to_string(), between(None, (0, 9), true, 51));
     let mut slow: Vec<_> = (0..100).map(search).collect();
@@ -162,8 +162,9 @@ fn slow_searches_and_loads_delay_no_login() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn spare_readers_close_their_connections() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let (store, lock, blocked) = with_locked_log(server, 3);
     let answers = [1, 2, 3].map(|n| {
         let answer = ask(&store, &n.to_string(), after(0, 1));

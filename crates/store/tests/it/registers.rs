@@ -1,7 +1,7 @@
 //! Behaviour of every store that members can share: leases, the table, and permission to write. Each case starts with
 //! an empty store.
 
-use crate::databases::Database;
+use crate::databases::{Database, Engines, test_each_engine};
 use crate::engines::{ROSTER, is_record, put, record, set, user};
 use crate::members::*;
 use crate::mongo;
@@ -48,18 +48,24 @@ fn suite() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn on_postgres() {
-    Server::shared().into_iter().for_each(|server| on(|| Database::postgres(server)));
+    let server = Server::shared();
+    on(|| Database::postgres(server));
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, PgBouncer"]
 fn through_a_connection_pool() {
-    Server::pool().iter().for_each(|server| on(|| Database::postgres(server)));
+    let pool = Server::pool();
+    on(|| Database::postgres(&pool));
 }
 
 #[test]
+#[ignore = "needs MongoDB; slow"]
 fn on_mongodb() {
-    mongo::Server::shared().into_iter().for_each(|server| on(|| Database::mongodb(server)));
+    let server = mongo::Server::shared();
+    on(|| Database::mongodb(server));
 }
 
 fn on(empty: impl Fn() -> Database) {
@@ -71,16 +77,21 @@ fn on(empty: impl Fn() -> Database) {
 }
 
 /// The last lane of a member is as safe as the first.
-#[test]
-fn in_another_lane() {
+fn in_another_lane(engines: Engines) {
     LANE.set(stentor_store::limits::LANES_MAX - 1);
-    suite();
-    for run in [once, gaps, fencing, epochs] {
-        Database::all().for_each(|database| run(&mut database.members()));
+    match engines {
+        Engines::Embedded => suite(),
+        Engines::Database(kind) => {
+            for run in [once, gaps, fencing, epochs] {
+                let database = kind.create();
+                run(&mut database.members());
+            }
+        }
     }
     // Tests may share a thread.
     LANE.set(0);
 }
+test_each_engine!(in_another_lane);
 
 fn nothing(bench: &mut Bench) {
     bench.check(RegisterRequest::Table, RegisterReply::Table(Table::empty()));

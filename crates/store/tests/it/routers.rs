@@ -59,8 +59,9 @@ impl Router {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn cut_off_router_is_avoided_until_it_returns() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     let [(router, first), (_, second)] = [(); 2].map(|()| Router::before(database.address()));
     let url = database.config().url.replace(database.address(), &format!("{first},{second}"));

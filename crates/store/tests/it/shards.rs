@@ -33,8 +33,9 @@ fn exported(reader: &dyn Reader) -> Result<u64, String> {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn each_of_two_shards_takes_half_of_the_writes() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     assert_eq!(lane(&database).commit(users(1_000).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
     let count = doc! { "count": "rows", "query": { "v": { "$exists": true } } };
@@ -44,8 +45,9 @@ fn each_of_two_shards_takes_half_of_the_writes() {
 
 /// For each shard: the lane's document, the entries, the records, and the commit.
 #[test]
+#[ignore = "needs MongoDB"]
 fn ordinary_batch_needs_four_commands_a_shard() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     let mut lane = lane(&database);
     let statements = lane.backend.reader().statements();
@@ -60,8 +62,9 @@ fn ordinary_batch_needs_four_commands_a_shard() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn reads_examine_only_what_they_return() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let (database, shards) = (server.own_database(), server.shards());
     let mut lane = lane(&database);
     let contact = |id: u64| Some(if id.is_multiple_of(50) { "rare" } else { "often" });
@@ -96,8 +99,9 @@ fn reads_examine_only_what_they_return() {
 
 /// Afterwards the lane's idea of the shards is outdated, and its transactions reach both.
 #[test]
+#[ignore = "needs MongoDB"]
 fn range_moves_to_another_shard_under_writes() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let (database, router) = (server.own_database(), server.router());
     let (mut lane, owners) = (lane(&database), users(32));
     let (acknowledged, is_moved) = (AtomicU64::new(0), AtomicBool::new(false));
@@ -135,8 +139,9 @@ fn range_moves_to_another_shard_under_writes() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn export_outlives_its_snapshot_only_without_writes() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
     let mut lane = lane(&database);
     assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
@@ -162,28 +167,34 @@ fn export_outlives_its_snapshot_only_without_writes() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn transaction_beyond_the_cache_is_halved() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
     let mut lane = lane(&database);
-    // The router answers the next write with `TransactionTooLargeForCache`.
+    // The router answers the next writes with `TransactionTooLargeForCache`.
     let data = doc! { "failCommands": ["insert", "update"], "namespace": format!("{}.rows", database.name), "errorCode": 388 };
-    let refuse = || {
-        router
-            .run("admin", doc! { "configureFailPoint": "failCommand", "mode": { "times": 1 }, "data": &data })
+    let refuse = |times: i32| {
+        router.run(
+            "admin",
+            doc! { "configureFailPoint": "failCommand", "mode": { "times": times }, "data": &data },
+        )
     };
-    refuse();
+    refuse(1);
     assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
     assert!(users(20).iter().all(|owner| lane.tail(owner) == 1));
-    refuse();
+    refuse(3);
+    assert_eq!(lane.commit(vec![entry(&user("juliet@example.org"), 1, 1)]), [], "one owner is retried");
+    refuse(4);
     let refused = lane.commit(vec![entry(&romeo(), 1, 1)]);
     assert!(matches!(&refused[..], [(_, CommitError::Store(_))]), "{refused:?}");
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), [], "the lane goes on");
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn value_beyond_a_document_is_refused_alone() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     let (mut lane, juliet) = (lane(&database), user("juliet@example.org"));
     let value = |bytes| Bytes::from(vec![b'x'; bytes]);
@@ -204,8 +215,9 @@ fn value_beyond_a_document_is_refused_alone() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn lost_commits_are_noticed() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     let mut lane = lane(&database);
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
@@ -216,8 +228,9 @@ fn lost_commits_are_noticed() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn later_format_is_refused() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     let later = doc! { "q": {}, "u": { "$inc": { "format": 1 } } };
     server.router().run(&database.name, doc! { "update": "register", "updates": [later] });
@@ -226,8 +239,9 @@ fn later_format_is_refused() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn password_and_certificate_are_checked() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let database = server.database();
     let ca_file = Some(server.directory.join("authority.pem"));
     let good = MongoConfig { is_tls: true, ca_file, ..database.config() };
@@ -257,8 +271,9 @@ fn password_and_certificate_are_checked() {
 }
 
 #[test]
+#[ignore = "needs MongoDB"]
 fn shards_of_one_server_are_a_risk() {
-    let Some(server) = Server::shared() else { return };
+    let server = Server::shared();
     let risks = risks(&server.own_database().config()).unwrap();
     assert!(risks.len() == 2 && risks.iter().all(|risk| risk.contains("1 of its 1 servers")), "{risks:?}");
 }

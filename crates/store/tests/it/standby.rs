@@ -22,14 +22,14 @@ struct Pair {
 }
 
 impl Pair {
-    fn start() -> Option<Self> {
-        let first = Server::start()?;
+    fn start() -> Self {
+        let first = Server::start();
         let second = first.follower();
         let sql = [&first, &second].map(|server| Sql::new(&server.url));
-        let (place, password) = (first.address(), first.url.split([':', '@']).nth(2)?);
-        let (host, port) = place.split_once(':')?;
+        let (place, password) = (first.address(), first.url.split([':', '@']).nth(2).unwrap());
+        let (host, port) = place.split_once(':').unwrap();
         let stream = format!("host={host} port={port} user=stentor password={password}");
-        Some(Self { first, second, sql, stream })
+        Self { first, second, sql, stream }
     }
 
     fn config(&self) -> PostgresConfig {
@@ -50,8 +50,9 @@ impl Pair {
 
 /// A transaction was waiting for the stand-by when the server stopped. PostgreSQL then counts it as committed.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn batch_waits_for_the_standby() {
-    let Some(mut pair) = Pair::start() else { return };
+    let mut pair = Pair::start();
     pair.sql[0].set("synchronous_standby_names", "*");
     let postgres = Postgres::open(&pair.config()).unwrap();
     let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
@@ -76,8 +77,9 @@ fn batch_waits_for_the_standby() {
 
 /// Cancelling a commit that waits for the stand-by ends only the wait. The transaction is still committed.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn cancelled_wait_does_not_confirm_the_batch() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     pair.sql[0].set("synchronous_standby_names", "*");
     let postgres = Postgres::open(&pair.config()).unwrap();
     let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
@@ -98,8 +100,9 @@ fn cancelled_wait_does_not_confirm_the_batch() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn complete_standby_continues_the_lane() {
-    let Some(mut pair) = Pair::start() else { return };
+    let mut pair = Pair::start();
     let mut postgres = Postgres::open(&pair.config()).unwrap();
     let member = join(&mut postgres, "one");
     let mut lane = Lane { backend: postgres.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
@@ -130,8 +133,9 @@ fn join(postgres: &mut Postgres, name: &str) -> MemberId {
 /// The stand-by lacks some commits. A process that knows of them can commit nothing more. A process that opens the
 /// store again continues with the data that is there.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn standby_without_last_commits_stops_the_lane() {
-    let Some(mut pair) = Pair::start() else { return };
+    let mut pair = Pair::start();
     let mut postgres = Postgres::open(&pair.config()).unwrap();
     let alone = PostgresConfig { schema: "alone".to_owned(), ..pair.config() };
     let alone = Postgres::open(&alone).unwrap();
@@ -158,8 +162,9 @@ fn standby_without_last_commits_stops_the_lane() {
 
 /// The stand-by also lacks the record of who opened the store last.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn standby_without_the_opening_stops_the_lane() {
-    let Some(mut pair) = Pair::start() else { return };
+    let mut pair = Pair::start();
     let postgres = Postgres::open(&pair.config()).unwrap();
     let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
     for id in 1..=9 {
@@ -175,8 +180,9 @@ fn standby_without_the_opening_stops_the_lane() {
 
 /// The lane that lost a batch may stay idle. No other lane writes behind the gap.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn loss_in_one_lane_stops_the_others() {
-    let Some(mut pair) = Pair::start() else { return };
+    let mut pair = Pair::start();
     let mut postgres = Postgres::open(&pair.config()).unwrap();
     let alone = Postgres::open(&PostgresConfig { schema: "alone".to_owned(), ..pair.config() }).unwrap();
     let member = join(&mut postgres, "one");
@@ -205,8 +211,9 @@ fn loss_in_one_lane_stops_the_others() {
 
 /// A primary that hung through the failover wakes up, and still answers.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn replaced_primary_is_not_read() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let postgres = Postgres::open(&pair.config()).unwrap();
     let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
@@ -237,8 +244,9 @@ fn replaced_primary_is_not_read() {
 
 /// An ordinary user sees less of the standbys than the database's administrator.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn unsafe_settings_are_found() {
-    let Some(mut pair) = Pair::start() else { return };
+    let mut pair = Pair::start();
     let admin = &pair.sql[0];
     admin.run("CREATE USER ordinary PASSWORD 'secret'");
     let url = |hosts: &str| PostgresConfig::new(format!("postgresql://ordinary:secret@{hosts}/postgres"));

@@ -28,13 +28,13 @@ fn child() {
     }
 }
 
-/// The acknowledged commits, and the number of calls of `fdatasync`. `None` if strace is missing.
-fn traced(engine: Engine, directory: &Path, inject: &str) -> Option<(Vec<u64>, usize)> {
+/// The acknowledged commits, and the number of calls of `fdatasync`.
+fn traced(engine: Engine, directory: &Path, inject: &str) -> (Vec<u64>, usize) {
     let works = Command::new("strace").args(["-o", "/dev/null", "true"]).output();
-    if !works.is_ok_and(|output| output.status.success()) {
-        println!("skipped: strace is missing or may not trace");
-        return None;
-    }
+    assert!(
+        works.is_ok_and(|output| output.status.success()),
+        "strace is missing or may not trace; run ./scripts/install-test-tools"
+    );
     let trace = directory.with_extension("trace");
     let output = Command::new("strace")
         .args(["-f", "-e", "trace=fdatasync", "-e", inject, "-o"])
@@ -50,27 +50,29 @@ fn traced(engine: Engine, directory: &Path, inject: &str) -> Option<(Vec<u64>, u
     assert_eq!(commits.len() as u64, COMMITS, "{text}");
     let kept = commits.iter().filter_map(|line| line.strip_suffix(" true")?.parse().ok()).collect();
     let trace = fs::read_to_string(trace).unwrap();
-    Some((kept, trace.lines().filter(|line| line.contains("fdatasync(")).count()))
+    (kept, trace.lines().filter(|line| line.contains("fdatasync(")).count())
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn every_commit_is_synced() {
     for engine in [Engine::Fjall, Engine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let watch = "inject=fdatasync:delay_enter=0";
-        let Some((kept, syncs)) = traced(engine, &parent.path().join("store"), watch) else { return };
+        let (kept, syncs) = traced(engine, &parent.path().join("store"), watch);
         assert_eq!(kept, (1..=COMMITS).collect::<Vec<_>>());
         assert!(syncs as u64 >= COMMITS, "{}: {syncs} for {COMMITS} commits", engine.name());
     }
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn failed_sync_stops_the_store() {
     for engine in [Engine::Fjall, Engine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("store");
         // The first commit is that of the new store itself.
-        let Some((kept, _)) = traced(engine, &directory, "inject=fdatasync:error=EIO:when=6") else { return };
+        let (kept, _) = traced(engine, &directory, "inject=fdatasync:error=EIO:when=6");
         assert_eq!(kept, [1, 2, 3, 4], "{}", engine.name());
         // The disk works again. Everything that was acknowledged is there, and the store accepts further writes.
         let mut backend = open_backend(&Config::new(engine, &directory)).unwrap();

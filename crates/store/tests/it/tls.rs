@@ -32,8 +32,9 @@ async fn connections(url: &str) -> (i64, i64) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn database_with_untrusted_certificate_is_refused() {
-    let Some(server) = Server::start() else { return };
+    let server = Server::start();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // As `openssl req -x509` makes it.
     let (mut params, signing_key) =

@@ -24,21 +24,6 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// The folder of the certificate authority that the cluster starts with.
 pub const MADE: &str = "members";
 
-/// The reason why there is no cluster.
-#[derive(Debug)]
-pub enum NoCluster {
-    /// The database is not available here. The test is skipped.
-    Absent(String),
-    /// One of our own parts fails. The test fails.
-    Broken(String),
-}
-
-impl From<String> for NoCluster {
-    fn from(reason: String) -> Self {
-        Self::Broken(reason)
-    }
-}
-
 /// A cluster. Some of its members may not be running.
 pub struct Cluster {
     program: PathBuf,
@@ -70,14 +55,14 @@ impl Cluster {
     /// Creates a cluster with members of these names. No member is started.
     ///
     /// # Errors
-    /// See [`NoCluster`].
-    pub fn new(names: &[&'static str]) -> Result<Self, NoCluster> {
+    /// PostgreSQL is missing, or the cluster cannot be created.
+    pub fn new(names: &[&'static str]) -> Result<Self, String> {
         Self::on(Engine::Postgres, names)
     }
 
-    pub(super) fn on(engine: Engine, names: &[&'static str]) -> Result<Self, NoCluster> {
+    pub(super) fn on(engine: Engine, names: &[&'static str]) -> Result<Self, String> {
         let program = process::built("stentor")?;
-        let database = Database::start(engine).map_err(NoCluster::Absent)?;
+        let database = Database::start(engine)?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let path = folder.path();
         let files = certificate::create(path).map_err(|e| e.to_string())?;
@@ -242,7 +227,8 @@ impl Cluster {
     /// Sends a signal, such as `STOP`, to a member's process.
     pub fn signal(&self, name: &str, signal: &str) -> Result<(), String> {
         let number = self.member(name).process.as_ref().ok_or("it does not run")?.id().to_string();
-        process::run(Command::new("kill").args(["-s", signal, &number])).map(drop)
+        // The shell has `kill` built in, and a minimal system has no such program.
+        process::run(Command::new("sh").arg("-c").arg(format!("kill -s {signal} {number}"))).map(drop)
     }
 
     /// Kills a member's process, like a power failure.

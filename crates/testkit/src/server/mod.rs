@@ -6,7 +6,7 @@ mod prosody;
 mod stentor;
 
 pub use crate::database::Engine;
-pub use cluster::{Cluster, MADE, NoCluster};
+pub use cluster::{Cluster, MADE};
 pub use stentor::Stentor;
 
 use crate::process::free_address;
@@ -42,28 +42,20 @@ pub trait Server: Sync {
     fn add_user(&self, localpart: &str, password: &str) -> Result<(), String>;
 }
 
-/// Creates a cluster with these members. `None` if PostgreSQL is not available. The reason is printed, and the test
-/// counts as skipped.
+/// Creates a cluster with these members, on PostgreSQL. No member is started.
 ///
 /// # Errors
-/// Any other reason why the cluster cannot be created.
-pub fn cluster(names: &[&'static str]) -> Result<Option<Cluster>, String> {
+/// PostgreSQL is missing, or the cluster cannot be created.
+pub fn cluster(names: &[&'static str]) -> Result<Cluster, String> {
     cluster_on(Engine::Postgres, names)
 }
 
-/// The same with another database.
+/// Creates a cluster with these members, on a database of this kind. No member is started.
 ///
 /// # Errors
-/// The same.
-pub fn cluster_on(engine: Engine, names: &[&'static str]) -> Result<Option<Cluster>, String> {
-    match Cluster::on(engine, names) {
-        Ok(cluster) => Ok(Some(cluster)),
-        Err(NoCluster::Absent(reason)) => {
-            println!("skipped: {reason}");
-            Ok(None)
-        }
-        Err(NoCluster::Broken(reason)) => Err(reason),
-    }
+/// The database is missing, or the cluster cannot be created.
+pub fn cluster_on(engine: Engine, names: &[&'static str]) -> Result<Cluster, String> {
+    Cluster::on(engine, names)
 }
 
 /// How TLS starts on a connection.

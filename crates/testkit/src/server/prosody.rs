@@ -2,8 +2,8 @@
 //! scenario and not by Stentor.
 
 use super::{DOMAIN, Listeners, Mechanisms, Server, Tls, certificate};
-use crate::debian::debian_package;
 use crate::process::{self, Process};
+use crate::tools::require;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ pub(super) struct Prosody {
 
 impl Prosody {
     pub(super) fn start(mechanisms: Mechanisms) -> Result<Self, String> {
-        debian_package("prosody", "prosody")?;
+        require("prosody")?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let files = certificate::create(folder.path()).map_err(|e| e.to_string())?;
         let listeners = Listeners::free().map_err(|e| e.to_string())?;

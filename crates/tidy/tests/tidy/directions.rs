@@ -182,6 +182,7 @@ fn reach(name: &str) -> BTreeSet<&'static str> {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn crates_depend_downwards() {
     let ours: BTreeSet<_> = members().into_iter().map(|package| package.name.as_str()).collect();
     let mut broken = Vec::new();
@@ -235,6 +236,7 @@ fn ways(package: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn the_pure_are_pure_in_all_they_need() {
     let is_impure =
         |name: &str| IMPURE.iter().any(|impure| name == *impure || name.starts_with(&format!("{impure}-")));
@@ -251,6 +253,7 @@ fn the_pure_are_pure_in_all_they_need() {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn impurity_is_seen() {
     // The rule above assumes that the tree shows indirect dependencies of a crate that does I/O. This checks it.
     let ways = ways("stentor-runtime");
@@ -277,6 +280,7 @@ fn the_pure_name_nothing_impure() {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn few_name_what_few_may() {
     let mut broken = Vec::new();
     for package in members() {

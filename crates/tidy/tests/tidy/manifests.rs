@@ -21,6 +21,7 @@ fn is_of_workspace(value: Option<&Value>) -> bool {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn manifests_share_what_is_shared() {
     let mut broken = Vec::new();
     for package in members() {

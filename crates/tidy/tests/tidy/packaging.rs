@@ -55,6 +55,7 @@ fn each_alert_is_tested_and_documented() {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn chart_has_the_version_of_the_server() {
     let server = members().into_iter().find(|package| package.name.as_str() == "stentor-server");
     let line = format!("appVersion: \"{}\"\n", server.expect("it is a member").version);

@@ -103,6 +103,7 @@ fn exceptions(policy: &Table) -> Vec<(&str, BTreeSet<&str>)> {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn licences_are_allowed() {
     let policy = policy();
     let allowed: BTreeSet<_> = list(&policy, "licenses", "allow").iter().filter_map(Value::as_str).collect();
@@ -125,6 +126,7 @@ fn licences_are_allowed() {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn sources_are_known() {
     for setting in ["unknown-registry", "unknown-git"] {
         assert_eq!(policy()["sources"][setting].as_str(), Some("deny"), "{setting}");
@@ -145,6 +147,7 @@ fn sources_are_known() {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn nothing_banned_is_needed() {
     let policy = policy();
     let mut broken = Vec::new();
@@ -161,6 +164,7 @@ fn nothing_banned_is_needed() {
 }
 
 #[test]
+#[ignore = "needs cargo"]
 fn waivers_are_needed() {
     // The first word of a waiver's reason is the name of its package. When that package is no longer used, the waiver
     // must be removed.

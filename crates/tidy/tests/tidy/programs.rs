@@ -30,6 +30,7 @@ fn examples_are_recognised() {
 
 /// Cargo says nothing about the tests of a target with `test = false` or `doctest = false`.
 #[test]
+#[ignore = "needs cargo"]
 fn no_test_is_switched_off() {
     let mut broken = Vec::new();
     for target in members().into_iter().flat_map(|package| &package.targets) {

@@ -63,14 +63,37 @@ pub(crate) struct Text {
 pub(crate) fn texts() -> &'static [Text] {
     static TEXTS: OnceLock<Vec<Text>> = OnceLock::new();
     TEXTS.get_or_init(|| {
-        let mut git = Command::new("git");
-        git.args(["-c", "safe.directory=*", "ls-files", "--cached", "--others", "--exclude-standard"])
-            .current_dir(root());
-        let listed = git.output().expect("git is there").stdout;
-        let listed = String::from_utf8(listed).expect("paths are UTF-8");
-        assert!(listed.contains("Cargo.toml"), "git does not list the files of {}", root().display());
-        listed.lines().filter_map(text).collect()
+        let paths = files_in_git().unwrap_or_else(|| files_below(""));
+        paths.iter().filter_map(|path| text(path)).collect()
     })
+}
+
+/// The paths that git tracks or would add. `None` without git, or if the sources are not a clone.
+fn files_in_git() -> Option<Vec<String>> {
+    let mut git = Command::new("git");
+    git.args(["-c", "safe.directory=*", "ls-files", "--cached", "--others", "--exclude-standard"])
+        .current_dir(root());
+    let listed = String::from_utf8(git.output().ok()?.stdout).expect("paths are UTF-8");
+    listed.contains("Cargo.toml").then(|| listed.lines().map(str::to_owned).collect())
+}
+
+/// The paths of the files below a folder, except generated ones. `folder` is empty for the root, or ends with a slash.
+fn files_below(folder: &str) -> Vec<String> {
+    const GENERATED: [&str; 5] = [".git", ".stentor", "__pycache__", "node_modules", "target"];
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(root().join(folder)).expect("the folder can be read").flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if GENERATED.contains(&name.as_str()) {
+            continue;
+        }
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            paths.extend(files_below(&format!("{folder}{name}/")));
+        } else {
+            paths.push(format!("{folder}{name}"));
+        }
+    }
+    paths.sort();
+    paths
 }
 
 fn text(path: &str) -> Option<Text> {

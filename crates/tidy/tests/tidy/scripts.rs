@@ -13,6 +13,7 @@ fn run(command: &mut Command) -> Output {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn each_script_has_help_without_compiling() {
     let folder = |path: &'static str| path.rsplit_once('/').map_or("", |(folder, _)| folder);
     let paths = texts().iter().map(|text| text.path.as_str());

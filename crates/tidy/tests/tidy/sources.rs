@@ -7,7 +7,7 @@ use crate::repository::{Code, rust, texts};
 fn nothing_is_left_over() {
     // The words are split, so that this file does not break its own rule.
     let left_over = [concat!("to", "do!("), concat!("unimple", "mented!("), concat!("d", "bg!(")];
-    let in_tests = [concat!("#[ig", "nore"), concat!("sle", "ep(")];
+    let in_tests = [concat!("sle", "ep(")];
     let mut broken = Vec::new();
     for text in rust() {
         let Code { ships, tests } = text.code();
@@ -24,7 +24,26 @@ fn nothing_is_left_over() {
             find(&tests, &in_tests);
         }
     }
-    assert_none("left over, or a test that waits for time or is not run", &broken);
+    assert_none("left over, or a test that waits for time", &broken);
+}
+
+/// `scripts/test` selects an ignored test by its reason, and installs the tools that the reason names.
+#[test]
+fn ignored_tests_name_the_tools_they_need() {
+    let installer = texts().iter().find(|text| text.path == "scripts/install-test-tools");
+    let installer = &installer.expect("the script exists").content;
+    let is_known = |tool: &str| installer.contains(&format!("\n        \"{tool}\")"));
+    let mut broken = Vec::new();
+    for text in rust() {
+        for (index, line) in text.content.lines().enumerate() {
+            let Some(rest) = line.trim_start().strip_prefix("#[ignore") else { continue };
+            let tools = rest.strip_prefix(" = \"needs ").and_then(|rest| rest.strip_suffix("\"]"));
+            if !tools.is_some_and(|tools| tools.trim_end_matches("; slow").split(", ").all(is_known)) {
+                broken.push(format!("{}:{}: {}", text.path, index + 1, line.trim_start()));
+            }
+        }
+    }
+    assert_none("the reason is not \"needs A, B\", with tools of scripts/install-test-tools", &broken);
 }
 
 #[test]

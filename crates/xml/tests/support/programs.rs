@@ -1,5 +1,5 @@
 //! The parsers of common clients, as programs: expat and libxml2 through Python, and Java's parser as Smack
-//! configures it. `scripts/test` installs what they need. If one is missing, its test is skipped with a message.
+//! configures it. `scripts/install-test-tools` installs what they need.
 
 use super::said::Said;
 use std::io::{BufRead, BufReader, Write};
@@ -30,15 +30,14 @@ fn program(parser: &str) -> Command {
     command
 }
 
-/// Reads these documents with a parser. The result for each has the format of [`line_of`], or is `refused`. The error
-/// says why the parser cannot run.
-pub(crate) fn read(parser: &str, documents: &[String]) -> Result<Vec<String>, String> {
-    let probe =
-        program(parser).stdin(Stdio::null()).output().map_err(|error| format!("no program: {error}"))?;
-    if !probe.status.success() {
-        let error = String::from_utf8_lossy(&probe.stderr);
-        return Err(error.lines().last().unwrap_or("it fails").to_owned());
-    }
+/// Reads these documents with a parser. The result for each has the format of [`line_of`], or is `refused`.
+/// Panics if the parser is missing.
+pub(crate) fn read(parser: &str, documents: &[String]) -> Vec<String> {
+    let probe = program(parser).stdin(Stdio::null()).output();
+    assert!(
+        probe.as_ref().is_ok_and(|output| output.status.success()),
+        "{parser} is missing; run ./scripts/install-test-tools: {probe:?}"
+    );
     let mut process =
         program(parser).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("as before");
     let mut input = process.stdin.take().expect("it is piped");
@@ -53,7 +52,7 @@ pub(crate) fn read(parser: &str, documents: &[String]) -> Result<Vec<String>, St
     });
     assert!(process.wait().expect("it ends").success(), "{parser} ended early");
     assert_eq!(lines.len(), documents.len(), "{parser} ended early");
-    Ok(lines)
+    lines
 }
 
 /// The events in the format of `read.py` and `Read.java`.

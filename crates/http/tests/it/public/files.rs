@@ -6,7 +6,7 @@ use actix_web::rt::System;
 use stentor_http::{Holding, UploadPlace};
 use stentor_upload::Slot;
 
-use super::uploads::{HOUR, on, with_each_place};
+use super::uploads::{HOUR, on, test_each_place};
 use super::{Web, key};
 
 const ROMEO: &str = "romeo@example.org";
@@ -23,49 +23,47 @@ fn upload(web: &Web, account: &str, bytes: u64) -> String {
     name
 }
 
-#[test]
-fn files_are_ranked_and_deleted() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let uploads = [(ROMEO, 10), (ROMEO, 20), (JULIET, 25), (JULIET, 1), ("nurse@example.org", 2)];
-        let names = uploads.map(|(account, bytes)| upload(&web, account, bytes));
-        let files = web.server.files();
-        let text = |text: Option<&str>| text.map(str::to_owned);
-        let holding = |account: &str, files, bytes| Holding { account: account.to_owned(), files, bytes };
-        System::new().block_on(async {
-            let ranking = files.ranking(None, 2).await.expect("a ranking");
-            assert_eq!(ranking.largest, [holding(ROMEO, 2, 30), holding(JULIET, 2, 26)]);
-            assert_eq!((ranking.accounts, ranking.all), (3, holding("", 5, 58)));
-            assert_eq!(files.ranking(text(Some("example.net")), 2).await.expect("a ranking").accounts, 0);
+fn files_are_ranked_and_deleted(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let uploads = [(ROMEO, 10), (ROMEO, 20), (JULIET, 25), (JULIET, 1), ("nurse@example.org", 2)];
+    let names = uploads.map(|(account, bytes)| upload(&web, account, bytes));
+    let files = web.server.files();
+    let text = |text: Option<&str>| text.map(str::to_owned);
+    let holding = |account: &str, files, bytes| Holding { account: account.to_owned(), files, bytes };
+    System::new().block_on(async {
+        let ranking = files.ranking(None, 2).await.expect("a ranking");
+        assert_eq!(ranking.largest, [holding(ROMEO, 2, 30), holding(JULIET, 2, 26)]);
+        assert_eq!((ranking.accounts, ranking.all), (3, holding("", 5, 58)));
+        assert_eq!(files.ranking(text(Some("example.net")), 2).await.expect("a ranking").accounts, 0);
 
-            let cases = [
-                (&*names[0], Some(JULIET), None, None),
-                (&names[0], None, Some("example.net"), None),
-                (&names[0], Some(ROMEO), Some("example.net"), None),
-                ("no name", None, None, None),
-                (&names[0], None, None, Some(ROMEO)),
-                (&names[0], None, None, None),
-                (&names[3], Some(JULIET), Some("example.org"), Some(JULIET)),
-            ];
-            for (name, account, domain, owner) in cases {
-                let deleted =
-                    files.delete(name.to_owned(), text(account), text(domain)).await.expect("an answer");
-                assert_eq!(deleted.map(|file| file.account), text(owner), "{account:?} {domain:?}");
-            }
-            assert_eq!(names.each_ref().map(|name| web.has(name)), [false, true, true, false, true]);
-            assert_eq!(files.of(ROMEO.to_owned()).await.expect("a list").len(), 1);
+        let cases = [
+            (&*names[0], Some(JULIET), None, None),
+            (&names[0], None, Some("example.net"), None),
+            (&names[0], Some(ROMEO), Some("example.net"), None),
+            ("no name", None, None, None),
+            (&names[0], None, None, Some(ROMEO)),
+            (&names[0], None, None, None),
+            (&names[3], Some(JULIET), Some("example.org"), Some(JULIET)),
+        ];
+        for (name, account, domain, owner) in cases {
+            let deleted =
+                files.delete(name.to_owned(), text(account), text(domain)).await.expect("an answer");
+            assert_eq!(deleted.map(|file| file.account), text(owner), "{account:?} {domain:?}");
+        }
+        assert_eq!(names.each_ref().map(|name| web.has(name)), [false, true, true, false, true]);
+        assert_eq!(files.of(ROMEO.to_owned()).await.expect("a list").len(), 1);
 
-            if let UploadPlace::Folder(folder) = place {
-                std::fs::rename(folder.join("notes/hours"), folder.join("lost")).expect("moved");
-                assert!(
-                    files.delete(names[4].clone(), None, None).await.expect("an answer").is_some(),
-                    "without notes"
-                );
-            }
-            for (since, count) in [(Duration::MAX, 0), (Duration::ZERO, 1), (Duration::ZERO, 0)] {
-                assert_eq!(files.delete_since(JULIET.to_owned(), since).await.expect("a list").len(), count);
-            }
-            assert!(!web.has(&names[2]) && web.has(&names[1]));
-        });
+        if let UploadPlace::Folder(folder) = place {
+            std::fs::rename(folder.join("notes/hours"), folder.join("lost")).expect("moved");
+            assert!(
+                files.delete(names[4].clone(), None, None).await.expect("an answer").is_some(),
+                "without notes"
+            );
+        }
+        for (since, count) in [(Duration::MAX, 0), (Duration::ZERO, 1), (Duration::ZERO, 0)] {
+            assert_eq!(files.delete_since(JULIET.to_owned(), since).await.expect("a list").len(), count);
+        }
+        assert!(!web.has(&names[2]) && web.has(&names[1]));
     });
 }
+test_each_place!(files_are_ranked_and_deleted);

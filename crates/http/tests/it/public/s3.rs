@@ -14,10 +14,11 @@ pub(crate) struct S3 {
 }
 
 impl S3 {
-    /// `None` if there is no S3 server here. The reason is printed.
-    pub(crate) fn start() -> Option<Self> {
+    /// Starts Garage with an empty bucket. Panics if Garage is missing.
+    pub(crate) fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder").keep();
         let mut command = Command::new(SCRIPT);
+        command.env("STENTOR_NO_INSTALL", "1");
         command.arg("start").arg(&folder).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().expect("it runs");
         let mut url = String::new();
@@ -26,15 +27,14 @@ impl S3 {
         if url.is_empty() {
             process.wait().expect("it ends");
             let _ = std::fs::remove_dir_all(&folder);
-            println!("skipped: no S3 server can be had here; the reason stands above");
-            return None;
+            panic!("Garage does not start; if it is missing, run ./scripts/install-test-tools");
         }
         let mut parts =
             url.trim_end().trim_start_matches("http://").split([':', '@', '/']).map(str::to_owned);
         let mut part = || parts.next().expect("http://ID:SECRET@HOST:PORT/BUCKET");
         let key = AccessKey { id: part(), secret: part().into(), token: None };
         let endpoint = format!("http://{}:{}", part(), part());
-        Some(Self { process, bucket: Bucket { endpoint, name: part(), region: "us-east-1".to_owned(), key } })
+        Self { process, bucket: Bucket { endpoint, name: part(), region: "us-east-1".to_owned(), key } }
     }
 }
 

@@ -61,123 +61,122 @@ impl Web {
     }
 }
 
-/// Runs a test with both kinds of storage.
-pub(super) fn with_each_place(test: fn(&UploadPlace)) {
-    let folder = tempfile::tempdir().expect("a folder");
-    test(&UploadPlace::Folder(folder.path().to_owned()));
-    if let Some(server) = S3::start() {
-        test(&UploadPlace::Bucket(server.bucket.clone()));
-    }
-}
+/// Defines a test for each kind of storage. It calls `fn $test(place: &UploadPlace)`.
+macro_rules! test_each_place {
+    ($test:ident) => {
+        mod $test {
+            use crate::public::s3::S3;
+            use stentor_http::UploadPlace;
 
-#[test]
-fn file_is_uploaded_once_and_served_safely() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let (name, path) = slot(1, 5);
-        assert_eq!(web.put(&format!("/upload/{name}/a.html"), b"hello"), "http/1.1 403 forbidden");
-        assert_eq!(web.put(&path, b"hello!"), "http/1.1 400 bad request");
-        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
-        assert_eq!(web.put(&path, b"hallo"), "http/1.1 409 conflict");
-        // Another member of the cluster.
-        let web = on(place, HOUR);
-        assert_eq!(web.put(&path, b"hallo"), "http/1.1 409 conflict");
-        let ask = |method: &str, file: &str, more: &str, expected: &[&str]| {
-            let request = format!("{method} /upload/{name}/{file} HTTP/1.1\nHost: example.org{more}");
-            web.check(
-                &request,
-                &[&[ANY_ORIGIN, "nosniff", "default-src 'none'", "sandbox"], expected].concat(),
-            )
-        };
-        let download = ["200 ok", "octet-stream", "attachment", "content-length: 5\r\n"];
-        assert_eq!(ask("GET", "a.html", "", &download), b"hello");
-        assert_eq!(ask("HEAD", "a.html", "", &download), b"");
-        assert_eq!(ask("GET", "a.PNG", "", &["200 ok", "image/png", "inline"]), b"hello");
-        ask("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline"]);
-        ask("HEAD", "a.pdf", "", &["application/pdf", "attachment"]);
-        let part = ["206 partial content", "content-range: bytes 1-3/5", "etag"];
-        assert_eq!(ask("GET", "a.mp4", "\nRange: bytes=1-3", &part), b"ell");
-        ask("GET", "a.mp4", "\nRange: bytes=9-", &["416 range not satisfiable"]);
-        web.check("GET /upload/../../secret HTTP/1.1\nHost: example.org", &["404 not found"]);
-        assert!(!web.has(&"a".repeat(32)));
-    });
-}
+            #[test]
+            fn in_a_folder() {
+                let folder = tempfile::tempdir().expect("a folder");
+                super::$test(&UploadPlace::Folder(folder.path().to_owned()));
+            }
 
-#[test]
-fn upload_that_breaks_off_leaves_no_file() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let body = vec![b'a'; 900];
-        let (first, path) = slot(1, 900);
-        assert_eq!(web.put(&path, &body), "http/1.1 201 created");
-        let (name, path) = slot(2, 900);
-        let mut client = web.connect();
-        let request = format!("PUT {path} HTTP/1.1\r\nHost: example.org\r\nContent-Length: 900\r\n\r\naaa");
-        client.write_all(request.as_bytes()).expect("sent");
-        client.shutdown(Shutdown::Write).expect("closed");
-        // It ends when the server has given up the upload.
-        let _ = client.read_to_end(&mut Vec::new());
-        assert!(!web.has(&name));
-        assert!(web.has(&first), "it needs no room");
-        assert_eq!(web.put(&path, &body), "http/1.1 201 created", "another attempt");
-        assert!(web.has(&name) && !web.has(&first), "the oldest made room");
-    });
-}
-
-#[test]
-fn newer_attempt_replaces_a_silent_one() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let (name, path) = slot(1, 5);
-        let mut silent = web.connect();
-        let head =
-            format!("PUT {path} HTTP/1.1\r\nContent-Length: 5\r\nHost: a\r\nExpect: 100-continue\r\n\r\nxx");
-        silent
-            .write_all(head.as_bytes())
-            .and_then(|()| silent.read_exact(&mut [0; 25]))
-            .expect("it has begun");
-        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
-        let mut answer = String::new();
-        silent.read_to_string(&mut answer).expect("an answer");
-        assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
-        assert_eq!(web.get(&name).1, b"hello");
-    });
-}
-
-#[test]
-fn file_in_chunks_must_have_its_size() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let (name, path) = slot(1, 5);
-        let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nTransfer-Encoding: chunked");
-        for (rest, status) in [("", "400"), ("3\r\nllo\r\n1\r\n!\r\n", "400"), ("3\r\nllo\r\n", "201")] {
-            assert!(!web.has(&name));
-            let (head, _) = web.ask(&request, format!("2\r\nhe\r\n{rest}0\r\n\r\n").as_bytes());
-            assert!(head.starts_with(&format!("http/1.1 {status}")), "{rest:?}: {head}");
+            #[test]
+            #[ignore = "needs Garage"]
+            fn in_a_bucket() {
+                let server = S3::start();
+                super::$test(&UploadPlace::Bucket(server.bucket.clone()));
+            }
         }
-        assert_eq!(web.get(&name).1, b"hello");
-    });
+    };
 }
+pub(super) use test_each_place;
 
-#[test]
-fn files_of_all_members_count_for_the_limit() {
-    with_each_place(|place| {
-        let (first, path) = slot(1, 6);
-        assert_eq!(on(place, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
-        // A host that is left out of the configuration by mistake keeps its files, too.
-        let limited = UploadSettings {
-            bytes_max: Some(10),
-            domains: Arc::new(super::OneShare(None)),
-            ..settings(place.clone(), HOUR)
-        };
-        let (space, web) = (Arc::clone(&limited.space), with(limited));
-        wait_for("the files are counted", || space.used() == 6);
-        assert_eq!(space.free(), Some(4));
-        assert_eq!(web.put(&slot(2, 5).1, b"hello"), "http/1.1 507 insufficient storage");
-        assert!(web.has(&first));
-        assert_eq!(web.put(&slot(3, 4).1, b"hell"), "http/1.1 201 created");
-    });
+fn file_is_uploaded_once_and_served_safely(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let (name, path) = slot(1, 5);
+    assert_eq!(web.put(&format!("/upload/{name}/a.html"), b"hello"), "http/1.1 403 forbidden");
+    assert_eq!(web.put(&path, b"hello!"), "http/1.1 400 bad request");
+    assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+    assert_eq!(web.put(&path, b"hallo"), "http/1.1 409 conflict");
+    // Another member of the cluster.
+    let web = on(place, HOUR);
+    assert_eq!(web.put(&path, b"hallo"), "http/1.1 409 conflict");
+    let ask = |method: &str, file: &str, more: &str, expected: &[&str]| {
+        let request = format!("{method} /upload/{name}/{file} HTTP/1.1\nHost: example.org{more}");
+        web.check(&request, &[&[ANY_ORIGIN, "nosniff", "default-src 'none'", "sandbox"], expected].concat())
+    };
+    let download = ["200 ok", "octet-stream", "attachment", "content-length: 5\r\n"];
+    assert_eq!(ask("GET", "a.html", "", &download), b"hello");
+    assert_eq!(ask("HEAD", "a.html", "", &download), b"");
+    assert_eq!(ask("GET", "a.PNG", "", &["200 ok", "image/png", "inline"]), b"hello");
+    ask("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline"]);
+    ask("HEAD", "a.pdf", "", &["application/pdf", "attachment"]);
+    let part = ["206 partial content", "content-range: bytes 1-3/5", "etag"];
+    assert_eq!(ask("GET", "a.mp4", "\nRange: bytes=1-3", &part), b"ell");
+    ask("GET", "a.mp4", "\nRange: bytes=9-", &["416 range not satisfiable"]);
+    web.check("GET /upload/../../secret HTTP/1.1\nHost: example.org", &["404 not found"]);
+    assert!(!web.has(&"a".repeat(32)));
 }
+test_each_place!(file_is_uploaded_once_and_served_safely);
+
+fn upload_that_breaks_off_leaves_no_file(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let body = vec![b'a'; 900];
+    let (first, path) = slot(1, 900);
+    assert_eq!(web.put(&path, &body), "http/1.1 201 created");
+    let (name, path) = slot(2, 900);
+    let mut client = web.connect();
+    let request = format!("PUT {path} HTTP/1.1\r\nHost: example.org\r\nContent-Length: 900\r\n\r\naaa");
+    client.write_all(request.as_bytes()).expect("sent");
+    client.shutdown(Shutdown::Write).expect("closed");
+    // It ends when the server has given up the upload.
+    let _ = client.read_to_end(&mut Vec::new());
+    assert!(!web.has(&name));
+    assert!(web.has(&first), "it needs no room");
+    assert_eq!(web.put(&path, &body), "http/1.1 201 created", "another attempt");
+    assert!(web.has(&name) && !web.has(&first), "the oldest made room");
+}
+test_each_place!(upload_that_breaks_off_leaves_no_file);
+
+fn newer_attempt_replaces_a_silent_one(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let (name, path) = slot(1, 5);
+    let mut silent = web.connect();
+    let head =
+        format!("PUT {path} HTTP/1.1\r\nContent-Length: 5\r\nHost: a\r\nExpect: 100-continue\r\n\r\nxx");
+    silent.write_all(head.as_bytes()).and_then(|()| silent.read_exact(&mut [0; 25])).expect("it has begun");
+    assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+    let mut answer = String::new();
+    silent.read_to_string(&mut answer).expect("an answer");
+    assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
+    assert_eq!(web.get(&name).1, b"hello");
+}
+test_each_place!(newer_attempt_replaces_a_silent_one);
+
+fn file_in_chunks_must_have_its_size(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let (name, path) = slot(1, 5);
+    let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nTransfer-Encoding: chunked");
+    for (rest, status) in [("", "400"), ("3\r\nllo\r\n1\r\n!\r\n", "400"), ("3\r\nllo\r\n", "201")] {
+        assert!(!web.has(&name));
+        let (head, _) = web.ask(&request, format!("2\r\nhe\r\n{rest}0\r\n\r\n").as_bytes());
+        assert!(head.starts_with(&format!("http/1.1 {status}")), "{rest:?}: {head}");
+    }
+    assert_eq!(web.get(&name).1, b"hello");
+}
+test_each_place!(file_in_chunks_must_have_its_size);
+
+fn files_of_all_members_count_for_the_limit(place: &UploadPlace) {
+    let (first, path) = slot(1, 6);
+    assert_eq!(on(place, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
+    // A host that is left out of the configuration by mistake keeps its files, too.
+    let limited = UploadSettings {
+        bytes_max: Some(10),
+        domains: Arc::new(super::OneShare(None)),
+        ..settings(place.clone(), HOUR)
+    };
+    let (space, web) = (Arc::clone(&limited.space), with(limited));
+    wait_for("the files are counted", || space.used() == 6);
+    assert_eq!(space.free(), Some(4));
+    assert_eq!(web.put(&slot(2, 5).1, b"hello"), "http/1.1 507 insufficient storage");
+    assert!(web.has(&first));
+    assert_eq!(web.put(&slot(3, 4).1, b"hell"), "http/1.1 201 created");
+}
+test_each_place!(files_of_all_members_count_for_the_limit);
 
 #[test]
 fn reserve_of_the_disk_is_not_used() {
@@ -187,54 +186,48 @@ fn reserve_of_the_disk_is_not_used() {
     assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 507 insufficient storage");
 }
 
-#[test]
-fn files_go_with_their_account() {
-    with_each_place(|place| {
-        let until = Arc::new(OnceLock::new());
-        let told = Arc::clone(&until);
-        let removed = RemovedAccounts(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
-        let settings = UploadSettings { removed, ..settings(place.clone(), HOUR) };
-        let (web, unaware) = (with(settings.clone()), on(place, HOUR));
-        let [(first, path), (late, late_path), (missed, missed_path)] =
-            [1, 2, 3].map(|number| slot(number, 5));
-        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
-        until.set(Duration::MAX).expect("once");
-        web.server.account_removed("romeo@example.org");
-        wait_for("the file is deleted", || !web.has(&first));
-        assert_eq!(web.put(&late_path, b"hello"), "http/1.1 403 forbidden");
-        assert!(!web.has(&late));
-        // A process died before it deleted this file. The next one finds it.
-        assert_eq!(unaware.put(&missed_path, b"hello"), "http/1.1 201 created");
-        let web = with(settings);
-        wait_for("the file is deleted at the start", || !web.has(&missed));
-    });
+fn files_go_with_their_account(place: &UploadPlace) {
+    let until = Arc::new(OnceLock::new());
+    let told = Arc::clone(&until);
+    let removed = RemovedAccounts(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
+    let settings = UploadSettings { removed, ..settings(place.clone(), HOUR) };
+    let (web, unaware) = (with(settings.clone()), on(place, HOUR));
+    let [(first, path), (late, late_path), (missed, missed_path)] = [1, 2, 3].map(|number| slot(number, 5));
+    assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+    until.set(Duration::MAX).expect("once");
+    web.server.account_removed("romeo@example.org");
+    wait_for("the file is deleted", || !web.has(&first));
+    assert_eq!(web.put(&late_path, b"hello"), "http/1.1 403 forbidden");
+    assert!(!web.has(&late));
+    // A process died before it deleted this file. The next one finds it.
+    assert_eq!(unaware.put(&missed_path, b"hello"), "http/1.1 201 created");
+    let web = with(settings);
+    wait_for("the file is deleted at the start", || !web.has(&missed));
 }
+test_each_place!(files_go_with_their_account);
+
+fn large_file_arrives_whole(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let body: Vec<u8> = (0..3_000_000_u32).map(|number| (number % 251) as u8).collect();
+    let (name, path) = slot(1, body.len() as u64);
+    assert_eq!(web.put(&path, &body), "http/1.1 201 created");
+    assert!(web.get(&name).1 == body);
+}
+test_each_place!(large_file_arrives_whole);
+
+fn expired_file_is_deleted(place: &UploadPlace) {
+    let web = on(place, HOUR);
+    let (name, path) = slot(1, 5);
+    assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+    let _strict = on(place, Duration::ZERO);
+    wait_for("it is deleted", || !web.has(&name));
+}
+test_each_place!(expired_file_is_deleted);
 
 #[test]
-fn large_file_arrives_whole() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let body: Vec<u8> = (0..3_000_000_u32).map(|number| (number % 251) as u8).collect();
-        let (name, path) = slot(1, body.len() as u64);
-        assert_eq!(web.put(&path, &body), "http/1.1 201 created");
-        assert!(web.get(&name).1 == body);
-    });
-}
-
-#[test]
-fn expired_file_is_deleted() {
-    with_each_place(|place| {
-        let web = on(place, HOUR);
-        let (name, path) = slot(1, 5);
-        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
-        let _strict = on(place, Duration::ZERO);
-        wait_for("it is deleted", || !web.has(&name));
-    });
-}
-
-#[test]
+#[ignore = "needs Garage"]
 fn unusable_bucket_gives_a_clear_error() {
-    let Some(server) = S3::start() else { return };
+    let server = S3::start();
     let good = server.bucket.clone();
     check_bucket(good.clone()).expect("it can be used");
     let mut other_key = good.clone();

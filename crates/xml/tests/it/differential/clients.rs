@@ -31,10 +31,7 @@ fn agrees(parser: &str) {
         documents.push(written);
         expected.push(line);
     }
-    let lines = match read(parser, &documents) {
-        Ok(lines) => lines,
-        Err(why) => return println!("skipped: {parser}: {why}"),
-    };
+    let lines = read(parser, &documents);
     for (n, (line, expected)) in lines.iter().zip(&expected).enumerate() {
         let inner = line.split_once('\u{1e}').and_then(|(_, rest)| rest.rsplit_once('\u{1e}'));
         let found = if n % 2 == 0 { inner.map_or("", |(inner, _)| inner) } else { line.as_str() };
@@ -45,6 +42,7 @@ fn agrees(parser: &str) {
 }
 
 #[test]
+#[ignore = "needs Java, lxml"]
 fn s010_clients_read_the_same() {
     crate::programs::PARSERS.into_iter().for_each(agrees);
 }
