@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use hdrhistogram::Histogram;
@@ -81,7 +80,7 @@ impl Report {
         Self {
             scenario: run.name,
             domain: run.target.domain.clone(),
-            tls: tally.tls.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            tls: tally.tls.lock().clone(),
             stream_management: run.target.stream_management.is_some(),
             logged_in: load(&tally.logged_in),
             failed_logins: load(&tally.failed_logins),

@@ -2,7 +2,7 @@
 //! server are read before the logins, at the start of the work and at its end.
 
 use std::future::Future;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -76,7 +76,7 @@ impl Run {
             Tally::add(&self.tally.failed_logins, 1);
         })?;
         Tally::add(&self.tally.logged_in, 1);
-        let mut tls = self.tally.tls.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tls = self.tally.tls.lock();
         if tls.is_none() {
             *tls = link.tls_name();
         }
